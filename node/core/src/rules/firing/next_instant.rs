@@ -90,7 +90,8 @@ impl Step<'_> {
             return;
         }
         let schedule = &self.state.slots[&id].schedule;
-        if schedule.is_retired() {
+        // A second deletion would take the name from a new schedule that has it by now.
+        if schedule.is_retired() || (schedule.is_deleted() && !self.state.is_before_11()) {
             return;
         }
         let timing = &schedule.definition.timing;
