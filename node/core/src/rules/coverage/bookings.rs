@@ -159,7 +159,9 @@ impl Step<'_> {
             && !self.state.is_before_11();
         self.state.change_coverage(schedule, |coverage| {
             // Under `Owes::Latest`, a later success has dismissed the period, whatever the verdict is.
-            let overtaken = coverage.stretch_at(window.end).filter(|it| owes_latest && !it.is_latest);
+            let overtaken = coverage
+                .stretch_at(window.end)
+                .filter(|it| owes_latest && it.kind.is_owed() && !it.is_latest);
             let dismissed_until = overtaken.map(|_| {
                 let all = coverage.stretches.iter().filter(|it| it.kind.is_owed() && !it.is_latest);
                 all.map(|it| it.end).fold(window.end, Ord::max)
