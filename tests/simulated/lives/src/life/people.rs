@@ -84,7 +84,12 @@ impl Life {
         let is_over = |run: &Run| run.state.ending().is_some();
         Some(match act.verb {
             Verb::Delete => format!("delete {name}"),
-            Verb::Pause if act.pick.is_multiple_of(5) && self.state().has(Feature::HoldKinds) => {
+            // No client gives the hold of an import an end.
+            Verb::Pause
+                if act.pick.is_multiple_of(5)
+                    && self.state().has(Feature::HoldKinds)
+                    && !act.options.contains_key("until") =>
+            {
                 format!("pause {name} reason=why kind=import")
             }
             Verb::Pause => format!("pause {name} reason=why"),

@@ -110,6 +110,8 @@ struct Book {
     /// The holds of people: each reason with its end.
     holds: BTreeMap<String, u64>,
     paused_at: u64,
+    /// True if the present pause has had the hold of an import.
+    is_imported: bool,
     /// The end of its last backfill.
     backfilled_until: u64,
     /// Number of runs of the timing that have begun.

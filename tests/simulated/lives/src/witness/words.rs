@@ -5,6 +5,7 @@ use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
 use belfry_core::definition::CompletionAction;
 use belfry_core::run::{Resolution, Trigger};
+use belfry_core::schedule::HoldKind;
 use belfry_core::{Action, Definition};
 
 use super::service::{first_name, with_first_names};
@@ -40,7 +41,9 @@ impl Witness {
                 self.remove_item(&first_name(&key.name), true)
             }
             (Action::DeleteSchedule { key, .. }, _) => self.forget(&first_name(&key.name)),
-            (Action::PauseSchedule { key, reason, until, .. }, _) => {
+            (Action::PauseSchedule { key, reason, until, kind, .. }, _) => {
+                let is_import = *kind == Some(HoldKind::Import);
+                self.books_mut(&first_name(&key.name)).for_each(|book| book.is_imported |= is_import);
                 self.pause(now, &first_name(&key.name), reason, until.map_or(u64::MAX, second))
             }
             (Action::ResumeSchedule { key, reason, missed, .. }, _) => {
@@ -248,6 +251,12 @@ impl Witness {
             }
             // A retired schedule may still catch up with the instants of a hold that has run out.
             book.holds.retain(|own, until| *until <= now || reason.is_some_and(|reason| reason != own));
+            if book.is_imported && book.is_held(now) {
+                // THEIRS-1: the time of the other scheduler is possibly done, and that releases downstream runs.
+                let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
+                inside.for_each(|second| second.is_partly_done = true);
+            }
+            book.is_imported &= book.is_held(now);
         }
     }
 
