@@ -3,7 +3,7 @@
 use belfry_core::backfill::{BackfillMode, BackfillRequest};
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
-use belfry_core::definition::CompletionAction;
+use belfry_core::definition::{CompletionAction, UnknownOutcomePolicy};
 use belfry_core::run::{Resolution, Trigger};
 use belfry_core::schedule::HoldKind;
 use belfry_core::{Action, Definition};
@@ -241,6 +241,9 @@ impl Witness {
     }
 
     fn resume(&mut self, now: u64, name: &str, reason: Option<&str>, missed: ResumeMissed) {
+        let policies = &self.declared(name).definition.policies;
+        let may_hold_itself = policies.pause_after_failures.is_some()
+            || policies.unknown_outcome == UnknownOutcomePolicy::Pause;
         for book in self.books_mut(name) {
             if missed != ResumeMissed::Skip {
                 book.seconds.iter_mut().for_each(|second| second.is_skipped = false);
@@ -251,7 +254,7 @@ impl Witness {
             }
             // A retired schedule may still catch up with the instants of a hold that has run out.
             book.holds.retain(|own, until| *until <= now || reason.is_some_and(|reason| reason != own));
-            if book.is_imported && book.is_held(now) {
+            if book.is_imported && (book.is_held(now) || may_hold_itself) {
                 // THEIRS-1: the time of the other scheduler is possibly done, and that releases downstream runs.
                 let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
                 inside.for_each(|second| second.is_partly_done = true);
