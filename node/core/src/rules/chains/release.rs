@@ -326,8 +326,11 @@ impl State {
             self.items_under(schedule).min_by_key(|item| (item.is_retired(), item.id)).unwrap_or(schedule)
         });
         let has_window = |run: &&Run| !run.window().is_empty();
+        // The window of an instant is empty if a trigger has taken its time.
+        let is_instant =
+            |run: &&Run| has_window(run) || (run.series() == Series::Timing && !self.is_before_11());
         let older =
-            self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(has_window);
+            self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(is_instant);
         let newer = self.rows_from(schedule.id, until.next()).take(NEAR_MAX).find(has_window);
         // The row of 15:00 may stand for 13:00 and 14:00, whose rows are dropped. Then 12:00 is not the instant before it.
         let hides_instants = |older: &Run, newer: &Run| {
