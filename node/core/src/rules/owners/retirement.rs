@@ -11,6 +11,7 @@ use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, TimingRules};
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
 use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set, are_related};
+use crate::data::run::Series;
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
@@ -176,7 +177,18 @@ impl State {
             let mut others = self.dependents(id).filter(|it| it.definition.timing_upstream().is_none());
             !self.overlooks_hidden_instants() && others.any(|it| it.handed_until >= nominal_at)
         };
-        (item.updated_at >= nominal_at || has_passed_instants)
+        // After an edit of the timing, it does not catch up with the instants that its group has passed on meanwhile.
+        let hides_instants = || {
+            let followers = self.timed_downstream(self.declared(id)).map(|it| &self.slots[&it].schedule);
+            let mut rows = followers
+                .flat_map(|it| self.with_items(it).take(2))
+                .filter_map(|it| self.rows_from(it.id, item.handed_until.next()).next());
+            !self.is_before_11()
+                && rows.any(|run| run.series() == Series::Timing && run.nominal_at < nominal_at)
+        };
+        (item.updated_at >= nominal_at
+            || has_passed_instants
+            || (item.updated_at > item.handed_until && hides_instants()))
             && (item.item().is_some() || was_passed())
             && self.ownership(item).is_some()
             && self.is_named(self.declared(id))
