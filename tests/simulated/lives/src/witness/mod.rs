@@ -107,6 +107,8 @@ struct Book {
     is_retired: bool,
     /// The last instant of such an item, until it has caught up after a return.
     behind_since: Option<u64>,
+    /// The time in which it was retired and paused. A fixed delay has no instants there.
+    paused_gap: Range<u64>,
     /// The holds of people: each reason with its end.
     holds: BTreeMap<String, u64>,
     paused_at: u64,

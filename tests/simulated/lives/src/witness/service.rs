@@ -28,7 +28,11 @@ impl Witness {
             }
             let own = self.schedules.get_mut(name).expect("it was declared");
             own.is_owned = true;
-            own.retired_at = None;
+            let was_dropped = own.retired_at.take().is_some_and(|at| at < now);
+            if was_dropped && own.owes_each() && own.definition.timing.fixed_delay.is_some() {
+                let gap = own.newest(u64::MAX) + 1..now + 1;
+                self.books_mut(name).filter(|it| it.is_held(now)).for_each(|it| it.paused_gap = gap.clone());
+            }
             self.declare(now, name, &put.definition);
         }
     }

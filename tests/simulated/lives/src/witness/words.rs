@@ -247,6 +247,9 @@ impl Witness {
         for book in self.books_mut(name) {
             if missed != ResumeMissed::Skip {
                 book.seconds.iter_mut().for_each(|second| second.is_skipped = false);
+            } else {
+                let gap = book.paused_gap.clone();
+                book.within(gap).iter_mut().for_each(|second| second.is_waived = true);
             }
             if missed.makes_up() && book.is_held(now) {
                 let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
