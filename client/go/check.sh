@@ -8,7 +8,6 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 BELFRY_BINARY=$(../../tests/harness/belfry.sh)
-PATH=$(./install.sh):$PATH
 # The race detector needs a C compiler.
 export BELFRY_BINARY GOWORK=off CGO_ENABLED=1 CC=${CC:-cc}
 

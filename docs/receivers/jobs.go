@@ -56,8 +56,7 @@ func (j *Jobs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 	} else if err = j.DB.QueryRow("SELECT claim_run($1, $2)", run.ID, run.Token).Scan(&claimed); err == nil {
 		if claimed {
-			j.Add(1)
-			go j.perform(work, run)
+			j.Go(func() { j.perform(work, run) })
 		}
 		w.Header().Set("Location", "/jobs/status")
 		w.WriteHeader(http.StatusAccepted)
@@ -69,7 +68,6 @@ func (j *Jobs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (j *Jobs) perform(work Work, run Run) {
-	defer j.Done()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	go j.heartbeat(ctx, run)

@@ -3798,11 +3798,11 @@ type ListSchedulesRequest struct {
 	PageSize  int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Words that must all fit, separated by spaces:
-	//   - a part of the name: `backup`, or `billing/` for the end of its namespace
-	//   - conditions on labels as in ReportRuns: `team=billing`, `!legacy`, and `owned,` with a comma that tells it from
-	//     a name
-	//   - `state:active`, `state:paused`, `state:completed` or `state:failing`, which is a schedule whose last run was
-	//     FAILED, TIMED_OUT or UNKNOWN, or that has an owed period that needs a person
+	// - a part of the name: `backup`, or `billing/` for the end of its namespace
+	// - conditions on labels as in ReportRuns: `team=billing`, `!legacy`, and `owned,` with a comma that tells it from
+	//   a name
+	// - `state:active`, `state:paused`, `state:completed` or `state:failing`, which is a schedule whose last run was
+	//   FAILED, TIMED_OUT or UNKNOWN, or that has an owed period that needs a person
 	Filter string `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Fills `status.recent` with the states of so many runs, at most 100.
 	RecentCount int32 `protobuf:"varint,5,opt,name=recent_count,json=recentCount,proto3" json:"recent_count,omitempty"`
