@@ -78,11 +78,11 @@ class Memory implements Transport {
   };
 
   call(name: string, request: { validateOnly?: boolean; requestId?: string | undefined }): Promise<unknown> {
-    return new Promise((resolve) => {
+    return Promise.try(() => {
       const answer = this.#answers[name as keyof api.Calls];
       if (!answer) throw needsNode(name);
       if (request.validateOnly) throw needsNode("a dry run");
-      resolve(answer(complete(`${name}Request`, request) as never));
+      return answer(complete(`${name}Request`, request) as never);
     });
   }
 

@@ -68,7 +68,7 @@ export class Mask {
 /** A line as it is, and as shells, JSON, URLs and `console.log` quote it. */
 function formsOf(given: string): string[] {
   // The encoders of URLs throw at a lone surrogate.
-  const line = Buffer.from(given).toString();
+  const line = given.toWellFormed();
   const json = JSON.stringify(line).slice(1, -1);
   const escape = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
   const jsons = [json, json.replace(/[^ -~]/g, escape), json.replace(/[<>&]/g, escape)];

@@ -21,7 +21,8 @@ const EXAMPLES = { shop: "examples", released: "tests/released" };
 for (const [namespace, examples] of Object.entries(EXAMPLES)) {
   test(`the programs in ${examples} work, and end at SIGTERM`, async (t) => {
     const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: namespace };
-    const shop = start(`${examples}/shop.mjs`, env);
+    // The manual starts the source, without a compiler.
+    const shop = start(`../${examples}/shop.mts`, env);
     t.after(() => shop.child.kill("SIGKILL"));
     const theirs = new Client({ endpoints, namespace });
     await until("the schedule is there", () => theirs.findSchedule("invoice"));
