@@ -19,11 +19,8 @@ record Jobs(String key, JdbcTemplate database, Executor workers, Function<String
         boolean run(JsonObject data, BooleanSupplier cancelled) throws Exception;
     }
 
-    private static final ScheduledExecutorService HEARTBEATS = Executors.newSingleThreadScheduledExecutor(task -> {
-        var thread = new Thread(task, "heartbeats");
-        thread.setDaemon(true);
-        return thread;
-    });
+    private static final ScheduledExecutorService HEARTBEATS =
+        Executors.newSingleThreadScheduledExecutor(Thread.ofPlatform().name("heartbeats").daemon().factory());
 
     public void handle(HttpExchange exchange) throws IOException {
         try (exchange) {

@@ -21,6 +21,13 @@
       <version>${project.version}</version>
       <optional>true</optional>
     </dependency>
+    <!-- gRPC brings protobuf 3, whose use of sun.misc.Unsafe makes the JVM print a warning. -->
+    <dependency>
+      <groupId>com.google.protobuf</groupId>
+      <artifactId>protobuf-java</artifactId>
+      <version>4.37.1</version>
+      <optional>true</optional>
+    </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter</artifactId>
@@ -47,7 +54,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.6.2</version>
         <executions>
           <execution>
             <goals>
@@ -75,8 +82,9 @@
               <filters>
                 <filter>
                   <artifact>*:*</artifact>
-                  <!-- The SDK uses the sockets and the TLS of the JDK, and no native library. -->
-                  <excludes>**/*.proto,META-INF/native*/**,META-INF/versions/**,META-INF/proguard/**,META-INF/*.properties,META-INF/MANIFEST.MF,META-INF/services/reactor.*</excludes>
+                  <!-- The SDK uses the sockets and the TLS of the JDK, and no native library.
+                       With the classes for epoll, gRPC would try to load one, and the JVM would print a warning. -->
+                  <excludes>**/*.proto,**/channel/epoll/**,META-INF/native*/**,META-INF/versions/**,META-INF/proguard/**,META-INF/*.properties,META-INF/MANIFEST.MF,META-INF/services/reactor.*</excludes>
                 </filter>
               </filters>
               <transformers>
@@ -88,7 +96,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>pre-integration-test</phase>

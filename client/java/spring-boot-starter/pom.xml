@@ -14,8 +14,8 @@
   <description>Runs the @Scheduled methods of a Spring Boot application through Belfry.</description>
 
   <properties>
-    <spring-boot-4.version>4.2.0</spring-boot-4.version>
-    <shedlock.version>6.10.0</shedlock.version>
+    <spring-boot-4.version>4.2.1</spring-boot-4.version>
+    <shedlock.version>7.12.0</shedlock.version>
   </properties>
 
   <dependencyManagement>
@@ -89,7 +89,7 @@
     <dependency>
       <groupId>org.springframework.cloud</groupId>
       <artifactId>spring-cloud-context</artifactId>
-      <version>4.3.0</version>
+      <version>4.3.3</version>
       <scope>test</scope>
     </dependency>
     <dependency>

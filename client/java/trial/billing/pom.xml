@@ -12,6 +12,7 @@
   <version>1</version>
 
   <properties>
+    <java.version>25</java.version>
     <shedlock.version>6.10.0</shedlock.version>
   </properties>
 

@@ -321,7 +321,7 @@ public final class BelfryService implements AutoCloseable {
       }
       Map<String, Handler> wrapped = new HashMap<>(handlers);
       for (UnaryOperator<Handler> wrapper : middleware) {
-        wrapped.replaceAll((unused, handler) -> wrapper.apply(handler));
+        wrapped.replaceAll((_, handler) -> wrapper.apply(handler));
       }
       DeclareSchedulesRequest declaration = declaration();
       ClassLoader loader = Thread.currentThread().getContextClassLoader();

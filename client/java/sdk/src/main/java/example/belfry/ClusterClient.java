@@ -43,14 +43,12 @@ final class ClusterClient implements BelfryClient {
     Timestamp.Builder time =
         Timestamp.newBuilder().setSeconds(at.getEpochSecond()).setNanos(at.getNano());
     ScheduleSpec once =
-        settings.customize(
-            schedule -> {
-              schedule.getTimingBuilder().addInclude(Rule.newBuilder().setAtTime(time));
-              if (schedule.getCompletionAction()
-                  == CompletionAction.COMPLETION_ACTION_UNSPECIFIED) {
-                schedule.setCompletionAction(CompletionAction.COMPLETION_ACTION_DELETE);
-              }
-            });
+        settings.customize(schedule -> {
+          schedule.getTimingBuilder().addInclude(Rule.newBuilder().setAtTime(time));
+          if (schedule.getCompletionAction() == CompletionAction.COMPLETION_ACTION_UNSPECIFIED) {
+            schedule.setCompletionAction(CompletionAction.COMPLETION_ACTION_DELETE);
+          }
+        });
     Schedule stored =
         update(new Definition(once, target).update(resource(key), zone).setAllowPast(true));
     for (String warning : stored.getStatus().getWarningsList()) {

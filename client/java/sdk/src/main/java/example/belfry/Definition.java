@@ -88,14 +88,13 @@ record Definition(ScheduleSpec spec, Target target) {
   private static void addPaths(String prefix, Message message, SortedSet<String> paths) {
     message
         .getAllFields()
-        .forEach(
-            (field, value) -> {
-              if (value instanceof Message inner && !isOneValue(field)) {
-                addPaths(prefix + field.getName() + ".", inner, paths);
-              } else {
-                paths.add(prefix + field.getName());
-              }
-            });
+        .forEach((field, value) -> {
+          if (value instanceof Message inner && !isOneValue(field)) {
+            addPaths(prefix + field.getName() + ".", inner, paths);
+          } else {
+            paths.add(prefix + field.getName());
+          }
+        });
   }
 
   /** Returns true for a duration, a time or a choice. A mask cannot name their parts. */

@@ -111,10 +111,9 @@ public final class ScheduleSpec {
    * may then be done twice.
    */
   public ScheduleSpec retryUnknown() {
-    return customize(
-        s ->
-            s.getPoliciesBuilder()
-                .setUnknownOutcomePolicy(UnknownOutcomePolicy.UNKNOWN_OUTCOME_POLICY_RETRY));
+    return customize(s ->
+        s.getPoliciesBuilder()
+            .setUnknownOutcomePolicy(UnknownOutcomePolicy.UNKNOWN_OUTCOME_POLICY_RETRY));
   }
 
   /**

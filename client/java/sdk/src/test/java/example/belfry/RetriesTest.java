@@ -119,11 +119,10 @@ class RetriesTest {
     faults.add(silence);
     CompletableFuture<List<Object>> seen = new CompletableFuture<>();
     Thread caller =
-        new Thread(
-            () -> {
-              BelfryException failure = failureOf(() -> client.trigger("pay"));
-              seen.complete(List.of(failure.code(), failure.mayBeDone(), Thread.interrupted()));
-            });
+        new Thread(() -> {
+          BelfryException failure = failureOf(() -> client.trigger("pay"));
+          seen.complete(List.of(failure.code(), failure.mayBeDone(), Thread.interrupted()));
+        });
     caller.start();
     Runs.next(requestIds);
     caller.interrupt();

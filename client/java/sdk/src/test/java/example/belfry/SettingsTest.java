@@ -103,11 +103,8 @@ class SettingsTest {
         .isThrownBy(() -> BelfryService.builder().schedule("pay", daily, NOTHING).build())
         .withMessageContaining("need an owner");
     assertThatIllegalArgumentException()
-        .isThrownBy(
-            () ->
-                BelfryService.builder("shop")
-                    .handler("pay", NOTHING)
-                    .schedule("pay", daily, NOTHING))
+        .isThrownBy(() ->
+            BelfryService.builder("shop").handler("pay", NOTHING).schedule("pay", daily, NOTHING))
         .withMessageContaining("added twice");
     assertThatIllegalArgumentException()
         .isThrownBy(
@@ -147,12 +144,11 @@ class SettingsTest {
     BelfryService.Builder builder =
         BelfryService.builder().handler("pay", run -> order.add("handler"));
     for (String name : List.of("first", "second")) {
-      builder.middleware(
-          next ->
-              run -> {
-                order.add(name);
-                next.handle(run);
-              });
+      builder.middleware(next ->
+          run -> {
+            order.add(name);
+            next.handle(run);
+          });
     }
     Trial.of(builder.build().handler("pay").orElseThrow()).run();
     assertThat(order).containsExactly("first", "second", "handler");

@@ -31,7 +31,7 @@ public final class Sleeper {
                 })
             .name("sleeper")
             .build();
-    var unused = service.connected().thenRun(() -> System.out.println("connected"));
+    var _ = service.connected().thenRun(() -> System.out.println("connected"));
     service.run();
     try (BelfryClient client = BelfryClient.builder().build()) {
       client.forget("nothing");

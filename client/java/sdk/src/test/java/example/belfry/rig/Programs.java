@@ -90,15 +90,14 @@ public final class Programs {
   /** Ends this JVM when its stdin closes, because its parent is gone. */
   public static void endWithParent() {
     Thread watcher =
-        new Thread(
-            () -> {
-              try {
-                System.in.transferTo(OutputStream.nullOutputStream());
-              } catch (IOException e) {
-                System.err.println("cannot read stdin: " + e);
-              }
-              Runtime.getRuntime().halt(1);
-            });
+        new Thread(() -> {
+          try {
+            System.in.transferTo(OutputStream.nullOutputStream());
+          } catch (IOException e) {
+            System.err.println("cannot read stdin: " + e);
+          }
+          Runtime.getRuntime().halt(1);
+        });
     watcher.setDaemon(true);
     watcher.start();
   }

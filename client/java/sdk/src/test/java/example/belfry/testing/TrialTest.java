@@ -79,13 +79,12 @@ class TrialTest {
     List<StopReason> heard = new ArrayList<>();
     AtomicReference<Trial> trial = new AtomicReference<>();
     trial.set(
-        Trial.of(
-            run -> {
-              run.onStop(reason -> heard.remove(7));
-              run.onStop(heard::add);
-              trial.get().stop(StopReason.TIMED_OUT);
-              run.onStop(heard::add);
-            }));
+        Trial.of(run -> {
+          run.onStop(reason -> heard.remove(7));
+          run.onStop(heard::add);
+          trial.get().stop(StopReason.TIMED_OUT);
+          run.onStop(heard::add);
+        }));
     assertThat(trial.get().run().outcome()).isEqualTo(Outcome.SUCCEEDED);
     assertThat(heard).containsExactly(StopReason.TIMED_OUT, StopReason.TIMED_OUT);
   }
@@ -156,13 +155,12 @@ class TrialTest {
   private static Outcome outcomeOf(StopReason stop, Throwable failure) {
     AtomicReference<Trial> trial = new AtomicReference<>();
     trial.set(
-        Trial.of(
-            run -> {
-              if (stop != null) {
-                trial.get().stop(stop);
-              }
-              throwing(failure).handle(run);
-            }));
+        Trial.of(run -> {
+          if (stop != null) {
+            trial.get().stop(stop);
+          }
+          throwing(failure).handle(run);
+        }));
     return trial.get().run().outcome();
   }
 

@@ -130,7 +130,7 @@ public final class BelfryExecutor
 
   @Override
   public void stop(Runnable callback) {
-    var unused = drain().thenRun(callback);
+    var _ = drain().thenRun(callback);
   }
 
   @Override
@@ -147,14 +147,13 @@ public final class BelfryExecutor
   /** A runner may never return, as that of Spring Shell does. */
   private void remindAfter(Duration time) {
     CompletableFuture.delayedExecutor(time.toMillis(), TimeUnit.MILLISECONDS)
-        .execute(
-            () -> {
-              if (isRunning && waiting.get() != null) {
-                LOG.warn(
-                    "Belfry's methods do not run until the application is ready. A runner that never returns must call AvailabilityChangeEvent.publish(context, ReadinessState.ACCEPTING_TRAFFIC)");
-                remindAfter(RETRY_AFTER);
-              }
-            });
+        .execute(() -> {
+          if (isRunning && waiting.get() != null) {
+            LOG.warn(
+                "Belfry's methods do not run until the application is ready. A runner that never returns must call AvailabilityChangeEvent.publish(context, ReadinessState.ACCEPTING_TRAFFIC)");
+            remindAfter(RETRY_AFTER);
+          }
+        });
   }
 
   private synchronized void connect() {
@@ -167,24 +166,20 @@ public final class BelfryExecutor
     // or record a period.
     reservations = new Reservations();
     Reservations own = reservations;
-    var unused =
+    var _ =
         next.connected()
-            .thenRun(
-                () -> {
-                  refusal = null;
-                  own.start(factory.locks());
-                });
-    var unusedToo =
+            .thenRun(() -> {
+              refusal = null;
+              own.start(factory.locks());
+            });
+    var _ =
         next.terminated()
-            .whenComplete(
-                (nothing, failure) -> {
-                  own.close();
-                  if (failure != null) {
-                    ended(
-                        next,
-                        failure instanceof CompletionException ? failure.getCause() : failure);
-                  }
-                });
+            .whenComplete((nothing, failure) -> {
+              own.close();
+              if (failure != null) {
+                ended(next, failure instanceof CompletionException ? failure.getCause() : failure);
+              }
+            });
     next.start();
   }
 
@@ -195,10 +190,9 @@ public final class BelfryExecutor
       throw new IllegalStateException(explain(refused.getCause()), refused.getCause());
     } catch (TimeoutException silence) {
       lateRefusal()
-          .ifPresent(
-              refused -> {
-                throw new IllegalStateException(explain(refused), refused);
-              });
+          .ifPresent(refused -> {
+            throw new IllegalStateException(explain(refused), refused);
+          });
       LOG.warn(
           "Belfry has not answered, so its jobs do not run. The application starts, and connects later. In development, start `belfry dev`");
     } catch (InterruptedException interrupt) {

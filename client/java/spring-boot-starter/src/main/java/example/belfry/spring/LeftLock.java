@@ -85,30 +85,26 @@ final class LeftLock {
     }
     return extractor
         .getLockConfiguration(method.bean(), method.method(), new Object[0])
-        .map(
-            lock -> {
-              long users =
-                  all.ofAllSchedulers()
-                      .flatMap(
-                          other ->
-                              extractor
-                                  .getLockConfiguration(new Object(), other, new Object[0])
-                                  .stream())
-                      .filter(other -> other.getName().equals(lock.getName()))
-                      .count();
-              if (users > 1) {
-                throw ScheduledMethod.refusal(
-                    method.method(),
-                    "another scheduled method shares its lock "
-                        + lock.getName()
-                        + ", and would be kept out. First deploy a release in which each has its own lock");
-              }
-              LOG.info(
-                  "{} still has the lock {}. Remove @SchedulerLock once no release without Belfry can return",
-                  method.name(),
-                  lock.getName());
-              return new LeftLock(method.timing(), provider(method, beans), lock);
-            });
+        .map(lock -> {
+          long users =
+              all.ofAllSchedulers()
+                  .flatMap(other ->
+                      extractor.getLockConfiguration(new Object(), other, new Object[0]).stream())
+                  .filter(other -> other.getName().equals(lock.getName()))
+                  .count();
+          if (users > 1) {
+            throw ScheduledMethod.refusal(
+                method.method(),
+                "another scheduled method shares its lock "
+                    + lock.getName()
+                    + ", and would be kept out. First deploy a release in which each has its own lock");
+          }
+          LOG.info(
+              "{} still has the lock {}. Remove @SchedulerLock once no release without Belfry can return",
+              method.name(),
+              lock.getName());
+          return new LeftLock(method.timing(), provider(method, beans), lock);
+        });
   }
 
   /** Wraps the method's handler in the rule above. */
@@ -131,29 +127,28 @@ final class LeftLock {
   Optional<Instant> reserve(Instant now) {
     return timing
         .next(now)
-        .map(
-            instant -> {
-              Duration lead = lead(instant);
-              if (now.isBefore(instant.minus(lead))) {
-                return instant.minus(lead);
+        .map(instant -> {
+          Duration lead = lead(instant);
+          if (now.isBefore(instant.minus(lead))) {
+            return instant.minus(lead);
+          }
+          Instant deadline = instant.minus(lead.dividedBy(2));
+          if (!now.isBefore(deadline)) {
+            return instant;
+          }
+          try {
+            if (hold(lock.getName(), Duration.between(Instant.now(), heldUntil(instant)))) {
+              // A slow database may have granted the lock after an old replica had freed it.
+              if (Instant.now().isBefore(deadline)) {
+                hold(receipt(instant), RECEIPT_KEPT_FOR);
               }
-              Instant deadline = instant.minus(lead.dividedBy(2));
-              if (!now.isBefore(deadline)) {
-                return instant;
-              }
-              try {
-                if (hold(lock.getName(), Duration.between(Instant.now(), heldUntil(instant)))) {
-                  // A slow database may have granted the lock after an old replica had freed it.
-                  if (Instant.now().isBefore(deadline)) {
-                    hold(receipt(instant), RECEIPT_KEPT_FOR);
-                  }
-                  return instant;
-                }
-              } catch (RuntimeException failure) {
-                LOG.warn("Cannot reserve the lock {} for {}", lock.getName(), instant, failure);
-              }
-              return now.plus(lead.dividedBy(8));
-            });
+              return instant;
+            }
+          } catch (RuntimeException failure) {
+            LOG.warn("Cannot reserve the lock {} for {}", lock.getName(), instant, failure);
+          }
+          return now.plus(lead.dividedBy(8));
+        });
   }
 
   private void handle(Handler handler, Run run) throws Exception {
@@ -279,10 +274,9 @@ final class LeftLock {
     Method method = scheduled.method();
     Class<?> type = AopProxyUtils.ultimateTargetClass(scheduled.bean());
     return Stream.of(method, type, type.getPackage())
-        .map(
-            place ->
-                MergedAnnotations.from(place, MergedAnnotations.SearchStrategy.TYPE_HIERARCHY)
-                    .get("net.javacrumbs.shedlock.spring.annotation.LockProviderToUse"))
+        .map(place ->
+            MergedAnnotations.from(place, MergedAnnotations.SearchStrategy.TYPE_HIERARCHY)
+                .get("net.javacrumbs.shedlock.spring.annotation.LockProviderToUse"))
         .filter(annotation -> annotation.isPresent())
         .findFirst()
         .map(annotation -> beans.getBean(annotation.getString("value"), LockProvider.class))

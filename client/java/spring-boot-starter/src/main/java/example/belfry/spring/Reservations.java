@@ -46,12 +46,10 @@ final class Reservations implements AutoCloseable {
       return;
     }
     lock.reserve(Instant.now())
-        .ifPresent(
-            next -> {
-              long sleep =
-                  Math.min(
-                      Duration.between(Instant.now(), next).toMillis() + 1, SLEEP_MAX.toMillis());
-              var unused = timer.schedule(() -> reserve(lock), sleep, TimeUnit.MILLISECONDS);
-            });
+        .ifPresent(next -> {
+          long sleep =
+              Math.min(Duration.between(Instant.now(), next).toMillis() + 1, SLEEP_MAX.toMillis());
+          var _ = timer.schedule(() -> reserve(lock), sleep, TimeUnit.MILLISECONDS);
+        });
   }
 }

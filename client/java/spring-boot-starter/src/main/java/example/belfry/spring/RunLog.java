@@ -36,14 +36,13 @@ final class RunLog extends UnsynchronizedAppenderBase<ILoggingEvent>
   @Override
   protected void append(ILoggingEvent event) {
     BelfryRun.current()
-        .ifPresent(
-            run -> {
-              PrintWriter output = run.output();
-              output.println(event.getLevel() + " " + event.getFormattedMessage());
-              if (event.getThrowableProxy() != null) {
-                output.print(ThrowableProxyUtil.asString(event.getThrowableProxy()));
-              }
-              output.flush();
-            });
+        .ifPresent(run -> {
+          PrintWriter output = run.output();
+          output.println(event.getLevel() + " " + event.getFormattedMessage());
+          if (event.getThrowableProxy() != null) {
+            output.print(ThrowableProxyUtil.asString(event.getThrowableProxy()));
+          }
+          output.flush();
+        });
   }
 }

@@ -117,17 +117,16 @@ record ScheduledMethod(
         new AtomicReference<Throwable>(
             new IllegalStateException("a TaskDecorator has returned before the method"));
     decorator
-        .decorate(
-            () -> {
-              try {
-                body.run();
-                failure.set(null);
-              } catch (RuntimeException | Error thrown) {
-                boolean isWrapper =
-                    thrown instanceof UndeclaredThrowableException && thrown.getCause() != null;
-                failure.set(isWrapper ? thrown.getCause() : thrown);
-              }
-            })
+        .decorate(() -> {
+          try {
+            body.run();
+            failure.set(null);
+          } catch (RuntimeException | Error thrown) {
+            boolean isWrapper =
+                thrown instanceof UndeclaredThrowableException && thrown.getCause() != null;
+            failure.set(isWrapper ? thrown.getCause() : thrown);
+          }
+        })
         .run();
     if (failure.get() instanceof Exception exception) {
       throw exception;

@@ -121,20 +121,18 @@ final class ScheduledMethods implements SmartInitializingSingleton {
           return all.isEmpty() ? null : all;
         };
     MethodIntrospector.selectMethods(userClass, lookup)
-        .forEach(
-            (method, all) -> {
-              var ours =
-                  all.stream().filter(it -> resolve(it.scheduler()).equals(SCHEDULER)).toList();
-              boolean isLiteral = all.stream().noneMatch(it -> it.scheduler().contains("{"));
-              if (ours.isEmpty()
-                  && isLiteral
-                  && AnnotatedElementUtils.hasAnnotation(method, BelfrySchedule.class)) {
-                throw ScheduledMethod.refusal(
-                    method,
-                    "it has @BelfrySchedule, but would run in every replica. Add scheduler = \"belfry\" to @Scheduled");
-              }
-              found.add(new Found(beanName, userClass, method, ours));
-            });
+        .forEach((method, all) -> {
+          var ours = all.stream().filter(it -> resolve(it.scheduler()).equals(SCHEDULER)).toList();
+          boolean isLiteral = all.stream().noneMatch(it -> it.scheduler().contains("{"));
+          if (ours.isEmpty()
+              && isLiteral
+              && AnnotatedElementUtils.hasAnnotation(method, BelfrySchedule.class)) {
+            throw ScheduledMethod.refusal(
+                method,
+                "it has @BelfrySchedule, but would run in every replica. Add scheduler = \"belfry\" to @Scheduled");
+          }
+          found.add(new Found(beanName, userClass, method, ours));
+        });
   }
 
   private ScheduledMethod read(Found one) {
@@ -200,22 +198,20 @@ final class ScheduledMethods implements SmartInitializingSingleton {
   private static boolean isAdvisedAsync(Found one, Object bean) {
     return bean instanceof Advised proxy
         && Stream.of(proxy.getAdvisors())
-            .anyMatch(
-                it ->
-                    it instanceof AsyncAnnotationAdvisor async
-                        && async.getPointcut().getMethodMatcher().matches(one.method, one.type));
+            .anyMatch(it ->
+                it instanceof AsyncAnnotationAdvisor async
+                    && async.getPointcut().getMethodMatcher().matches(one.method, one.type));
   }
 
   /** Several beans of one class are told apart by their names. */
   private String defaultName(Found one) {
     boolean hasTwin =
         found.stream()
-            .anyMatch(
-                other ->
-                    !other.annotations.isEmpty()
-                        && !other.beanName.equals(one.beanName)
-                        && other.type.getSimpleName().equals(one.type.getSimpleName())
-                        && other.method.getName().equals(one.method.getName()));
+            .anyMatch(other ->
+                !other.annotations.isEmpty()
+                    && !other.beanName.equals(one.beanName)
+                    && other.type.getSimpleName().equals(one.type.getSimpleName())
+                    && other.method.getName().equals(one.method.getName()));
     String middle =
         hasTwin || one.type.isAnonymousClass() ? one.beanName : one.type.getSimpleName();
     return owner + "." + plain(middle + "." + one.method.getName());

@@ -14,7 +14,6 @@ import java.util.function.UnaryOperator;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.ApplicationContext;
 import org.springframework.core.task.TaskDecorator;
-import org.springframework.core.task.VirtualThreadTaskExecutor;
 import org.springframework.core.task.support.CompositeTaskDecorator;
 import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
 import org.springframework.util.ClassUtils;
@@ -101,9 +100,8 @@ final class ServiceFactory implements Supplier<BelfryService> {
       builder.slots(properties.slots());
     }
     Binder binder = Binder.get(context.getEnvironment());
-    if (binder.bind("spring.threads.virtual.enabled", Boolean.class).orElse(false)
-        && Runtime.version().feature() >= 21) {
-      builder.threadFactory(new VirtualThreadTaskExecutor("belfry-run-").getVirtualThreadFactory());
+    if (binder.bind("spring.threads.virtual.enabled", Boolean.class).orElse(false)) {
+      builder.threadFactory(Thread.ofVirtual().name("belfry-run-", 0).factory());
     }
     builder.grace(
         grace(

@@ -80,11 +80,10 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
         tasks.stream()
             .filter(it -> !it.isCancelled() && method.has(it))
             .min(Comparator.comparing(it -> it.startsAt))
-            .orElseThrow(
-                () ->
-                    new NotStartedException(
-                        "the application has cancelled the task of "
-                            + ScheduledMethod.label(method.method())));
+            .orElseThrow(() ->
+                new NotStartedException(
+                    "the application has cancelled the task of "
+                        + ScheduledMethod.label(method.method())));
     if (local.getClock().instant().isBefore(task.startsAt)) {
       throw new NotStartedException(
           "the initialDelay of this process lasts until " + task.startsAt);

@@ -37,10 +37,9 @@ final class TestRuns implements ApplicationContextInitializer<ConfigurableApplic
 
   static boolean isTest() {
     return StackWalker.getInstance()
-        .walk(
-            frames ->
-                frames.anyMatch(
-                    frame -> Stream.of(FRAMEWORKS).anyMatch(frame.getClassName()::startsWith)));
+        .walk(frames ->
+            frames.anyMatch(
+                frame -> Stream.of(FRAMEWORKS).anyMatch(frame.getClassName()::startsWith)));
   }
 
   /** Returns a client that refuses each call. */

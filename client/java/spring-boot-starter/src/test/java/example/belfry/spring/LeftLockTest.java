@@ -91,13 +91,12 @@ class LeftLockTest {
                 .map(run -> run.getNominalTime().getSeconds()))
         .containsExactlyInAnyOrderElementsOf(witness.byBelfry);
     assertThat(runs)
-        .anySatisfy(
-            run -> {
-              assertThat(witness.byOld).contains(run.getNominalTime().getSeconds());
-              assertThat(run.getState()).isEqualTo(Run.State.UNKNOWN);
-              assertThat(run.getMessage())
-                  .contains("a replica without Belfry may have done this period");
-            });
+        .anySatisfy(run -> {
+          assertThat(witness.byOld).contains(run.getNominalTime().getSeconds());
+          assertThat(run.getState()).isEqualTo(Run.State.UNKNOWN);
+          assertThat(run.getMessage())
+              .contains("a replica without Belfry may have done this period");
+        });
   }
 
   @Test
@@ -195,14 +194,13 @@ class LeftLockTest {
     var locks = new JdbcTemplateLockProvider(database);
     var calls = new AtomicInteger();
     Trial trial =
-        unreserved(
-            wanted -> {
-              var taken = locks.lock(wanted);
-              if (calls.incrementAndGet() == lostAnswer) {
-                throw new IllegalStateException("the connection is lost");
-              }
-              return taken;
-            });
+        unreserved(wanted -> {
+          var taken = locks.lock(wanted);
+          if (calls.incrementAndGet() == lostAnswer) {
+            throw new IllegalStateException("the connection is lost");
+          }
+          return taken;
+        });
     // The cluster offers a run again until it has started.
     var outcome =
         Stream.generate(() -> trial.run().outcome())

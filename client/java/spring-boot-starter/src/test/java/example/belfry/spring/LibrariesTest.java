@@ -44,10 +44,9 @@ class LibrariesTest {
               jar.stream()
                   .filter(it -> !it.isDirectory())
                   .map(JarEntry::getName)
-                  .filter(
-                      it ->
-                          !it.matches(
-                              "(example/belfry|belfry/v1)/.*|META-INF/(services/example.belfry|spring|maven/|MANIFEST|NOTICE|LICENSE|license/).*")))
+                  .filter(it ->
+                      !it.matches(
+                          "(example/belfry|belfry/v1)/.*|META-INF/(services/example.belfry|spring|maven/|MANIFEST|NOTICE|LICENSE|license/).*")))
           .isEmpty();
     }
   }
@@ -56,7 +55,8 @@ class LibrariesTest {
   void theShadedJarWorksBesideAnOldGrpcAndProtobuf() throws Exception {
     List<String> jars = old("{grpc,protobuf}");
     jars.add(SHADED);
-    assertThat(run(jars, 0)).contains("billed");
+    // The JVM prints these words if a library uses sun.misc.Unsafe or loads native code.
+    assertThat(run(jars, 0)).contains("billed").doesNotContain("Unsafe", "restricted method");
   }
 
   @ParameterizedTest

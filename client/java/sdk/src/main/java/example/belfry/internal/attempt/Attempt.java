@@ -122,16 +122,15 @@ public final class Attempt {
       waiting = listeners;
       listeners = List.of();
     }
-    executor.execute(
-        () -> {
-          withdraw("the handler had no thread yet");
-          synchronized (interruption) {
-            if (thread != null) {
-              thread.interrupt();
-            }
-          }
-          waiting.forEach(listener -> tell(listener, reason));
-        });
+    executor.execute(() -> {
+      withdraw("the handler had no thread yet");
+      synchronized (interruption) {
+        if (thread != null) {
+          thread.interrupt();
+        }
+      }
+      waiting.forEach(listener -> tell(listener, reason));
+    });
   }
 
   /** Stops the attempt if its time is over. Returns the time until it must be asked again. */

@@ -74,10 +74,9 @@ public final class Caller implements AutoCloseable {
             A answer =
                 exchange
                     .next(limit)
-                    .orElseThrow(
-                        () ->
-                            new BelfryException(
-                                Status.Code.INTERNAL, "the call has ended without an answer"));
+                    .orElseThrow(() ->
+                        new BelfryException(
+                            Status.Code.INTERNAL, "the call has ended without an answer"));
             if (request.isChange() && answer instanceof BatchSchedulesResponse batch) {
               checkKnown(batch);
             }

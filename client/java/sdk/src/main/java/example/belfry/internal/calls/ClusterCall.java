@@ -25,7 +25,7 @@ final class ClusterCall<Q, A> extends ClientCall<Q, A> {
   private final Executor callbacks;
   private final Context context = Context.current();
   private final Context.CancellationListener onContextEnd =
-      unused -> cancel("the context has ended", null);
+      _ -> cancel("the context has ended", null);
   private Listener<A> listener;
   private Metadata headers;
   private Q request;
@@ -194,16 +194,15 @@ final class ClusterCall<Q, A> extends ClientCall<Q, A> {
       }
       isTelling = true;
     }
-    callbacks.execute(
-        () -> {
-          for (Runnable next = nextEvent(); next != null; next = nextEvent()) {
-            try {
-              next.run();
-            } catch (RuntimeException | Error e) {
-              cancel("the listener has failed", e);
-            }
-          }
-        });
+    callbacks.execute(() -> {
+      for (Runnable next = nextEvent(); next != null; next = nextEvent()) {
+        try {
+          next.run();
+        } catch (RuntimeException | Error e) {
+          cancel("the listener has failed", e);
+        }
+      }
+    });
   }
 
   private synchronized Runnable nextEvent() {

@@ -73,7 +73,7 @@ final class Runner {
 
   /** Runs a short task of the SDK after a delay, unless the runner is closed by then. */
   void later(Duration delay, Runnable task) {
-    var unused = timer.schedule(task, Nanos.of(delay), NANOSECONDS);
+    var _ = timer.schedule(task, Nanos.of(delay), NANOSECONDS);
   }
 
   /** Runs a task that may block or run code of the application. */

@@ -80,7 +80,7 @@ final class Dialer {
 
   /** Ends the thread, and with it all sockets. */
   void close() {
-    var unused = loop.shutdownGracefully(0, 1, SECONDS);
+    var _ = loop.shutdownGracefully(0, 1, SECONDS);
   }
 
   private ManagedChannel dial(Address node, InetSocketAddress socket, Trust trust)

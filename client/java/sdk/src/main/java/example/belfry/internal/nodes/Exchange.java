@@ -54,10 +54,9 @@ public final class Exchange<A> implements AutoCloseable {
 
   /** Ends the wait for an answer with a failure. */
   public void abort(BelfryException failure) {
-    events.add(
-        () -> {
-          throw failure;
-        });
+    events.add(() -> {
+      throw failure;
+    });
   }
 
   public Metadata headers() {
@@ -87,14 +86,13 @@ public final class Exchange<A> implements AutoCloseable {
     @Override
     public void onClose(Status status, Metadata received) {
       trailers = received;
-      events.add(
-          () -> {
-            if (status.isOk()) {
-              return Optional.empty();
-            }
-            // The reader makes the exception, so that its stack trace shows the caller.
-            throw BelfryException.from(status.asRuntimeException(received));
-          });
+      events.add(() -> {
+        if (status.isOk()) {
+          return Optional.empty();
+        }
+        // The reader makes the exception, so that its stack trace shows the caller.
+        throw BelfryException.from(status.asRuntimeException(received));
+      });
     }
   }
 }

@@ -70,11 +70,10 @@ public final class Lookout implements AutoCloseable {
     if (!isClosed) {
       search =
           pool.tasks()
-              .submit(
-                  () -> {
-                    found(new Detour(search()));
-                    return null;
-                  });
+              .submit(() -> {
+                found(new Detour(search()));
+                return null;
+              });
     }
   }
 

@@ -112,10 +112,9 @@ public final class Pool implements AutoCloseable {
       throw new BelfryException(Status.Code.UNAVAILABLE, e.getMessage());
     }
     Shared shared = join(seat, proof);
-    var unused =
-        shared.dialed.handle(
-            (channel, failure) ->
-                failure == null ? ready.complete(channel) : ready.completeExceptionally(failure));
+    var _ =
+        shared.dialed.handle((channel, failure) ->
+            failure == null ? ready.complete(channel) : ready.completeExceptionally(failure));
     Connection connection = null;
     try {
       connection = new Connection(this, shared, ready.get(limitNanos, NANOSECONDS), proof);
@@ -205,24 +204,22 @@ public final class Pool implements AutoCloseable {
     Dialer own = dialer;
     Shared shared = new Shared(seat, proof.keys());
     shared.dialing =
-        tasks.submit(
-            () -> {
-              try {
-                ManagedChannel channel = own.dial(cluster.node(seat), proof);
-                if (!shared.dialed.complete(channel)) {
-                  channel.shutdownNow();
-                }
-              } catch (BelfryException e) {
-                shared.dialed.completeExceptionally(e);
-              } catch (LinkageError e) {
-                shared.dialed.completeExceptionally(Libraries.misfit(e));
-              } catch (InterruptedException | RuntimeException | Error e) {
-                Status status =
-                    Status.UNAVAILABLE.withDescription(
-                        "cannot connect to " + address(seat) + ": " + e);
-                shared.dialed.completeExceptionally(status.withCause(e).asRuntimeException());
-              }
-            });
+        tasks.submit(() -> {
+          try {
+            ManagedChannel channel = own.dial(cluster.node(seat), proof);
+            if (!shared.dialed.complete(channel)) {
+              channel.shutdownNow();
+            }
+          } catch (BelfryException e) {
+            shared.dialed.completeExceptionally(e);
+          } catch (LinkageError e) {
+            shared.dialed.completeExceptionally(Libraries.misfit(e));
+          } catch (InterruptedException | RuntimeException | Error e) {
+            Status status =
+                Status.UNAVAILABLE.withDescription("cannot connect to " + address(seat) + ": " + e);
+            shared.dialed.completeExceptionally(status.withCause(e).asRuntimeException());
+          }
+        });
     open.add(shared);
     return shared;
   }

@@ -44,7 +44,7 @@ final class Trust extends X509ExtendedTrustManager {
 
   /** Returns the name to ask for. A node without the oldest key answers with its own (TRUST-3). */
   String serverName() {
-    return keys.get(keys.size() - 1) + ".belfry.internal";
+    return keys.getLast() + ".belfry.internal";
   }
 
   /** Returns true if a node has shown the certificate of another cluster. */
