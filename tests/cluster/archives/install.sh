@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs DuckDB below target/. It needs micromamba.
+# Installs DuckDB below target/.
 set -euo pipefail
 tools=$(cd "$(dirname "$0")/../../.." && pwd)/target/archive-tools
-pinned=duckdb-cli==1.5.1
+pinned=duckdb-cli==2.0.1
 
 [ "$(cat "$tools/installed" 2>/dev/null)" != "$pinned" ] || exit 0
-rm -rf "$tools"
-micromamba create -q -y -p "$tools" -c conda-forge "$pinned" >/dev/null
+python3 -m venv --clear "$tools"
+"$tools/bin/pip" install -q --no-compile --disable-pip-version-check "$pinned"
 echo "$pinned" >"$tools/installed"
