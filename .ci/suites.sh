@@ -51,7 +51,7 @@ harness="tests/harness/python tests/conftest.py tests/pyproject.toml tests/run $
 cli=client/cli/src/commands
 executor="client/executor/src client/sdk/src/executor $cli/executor"
 
-with program wheel part python 'client/python/check.sh newest' \
+with program wheel part python 'client/python/check.sh test' \
     "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/services.md $harness"
 with program npm-package part typescript 'client/typescript/check.sh test' \
     "$sdk client/typescript tests/long/deploys/billing.mts deploy/release.sh"
@@ -115,7 +115,6 @@ nightly fresh-lives '"$(tests/harness/program.sh lives)" --from "$BELFRY_TEST_SE
 with planted-sim nightly planted-in-clusters 'tests/simulated/sim/mutations/run'
 with planted-lives nightly planted-in-lives 'tests/simulated/lives/mutations/run'
 
-with program wheel nightly oldest-python 'client/python/check.sh oldest'
 with program npm-package nightly node-hosts 'client/typescript/hosts/check.sh'
 with program host-tools nightly receivers 'tests/sdks/http/run'
 with program wheel npm-package nightly rollout 'tests/long/deploys/run'
@@ -165,7 +164,7 @@ group clocks clock-{03-33,08-29,20-07}
 group midnights clock-{hour,midnight,month-end}
 group cluster-bugs planted-in-clusters
 group rule-bugs planted-in-lives
-group trials go-trial java-trial node-hosts receivers oldest-python
+group trials go-trial java-trial node-hosts receivers
 group rollouts rollout
 group upgrades upgrade cli script first-key
 group downgrades held-level

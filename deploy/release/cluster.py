@@ -124,7 +124,7 @@ def running(programs: list[str], *, secured: bool) -> Iterator[Cluster]:
             cluster.start(secured=secured)
             yield cluster
             cluster.stop()
-        except (Failure, subprocess.TimeoutExpired):
+        except Failure, subprocess.TimeoutExpired:
             for log in sorted(cluster.folder.glob("*.log")):
                 print(f"-- {log.name}", *log.read_text().splitlines()[-10:], sep="\n", file=sys.stderr)
             raise

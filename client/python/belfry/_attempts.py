@@ -1,7 +1,5 @@
 """One attempt: the hook and the handler run, and what they did becomes a result and a line of the log."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging
@@ -127,8 +125,8 @@ def _related(*errors: BaseException | None) -> list[BaseException]:
         found[id(error)] = error
         # A context counts even behind `from None`, which libraries write to shorten a traceback.
         waiting += (error.__cause__, error.__context__)
-        if isinstance(error, _returned.Failures) or _returned.is_a(error, "BaseExceptionGroup"):
-            waiting += error.exceptions  # type: ignore[attr-defined]
+        if isinstance(error, BaseExceptionGroup):
+            waiting += error.exceptions
     return list(found.values())
 
 

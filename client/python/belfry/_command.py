@@ -1,7 +1,5 @@
 """A child process as part of a run."""
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import os

@@ -4,8 +4,6 @@ Django keeps a connection for each thread, and never notices by itself that the 
 not heeded: a kept connection would cost a run after each restart of the database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib

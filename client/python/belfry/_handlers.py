@@ -1,13 +1,11 @@
 """Handlers: what their signatures say, and the arguments of a call."""
 
-from __future__ import annotations
-
+import annotationlib
 import contextlib
 import functools
 import inspect
 import json
 import logging
-import sys
 import types
 import typing
 import weakref
@@ -128,12 +126,7 @@ class Handler:
 
 def _positional(name: str, function: Callable[..., Any]) -> list[inspect.Parameter]:
     """The parameters that a call fills: at most two."""
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        signature = inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF)
-    else:
-        signature = inspect.signature(function)
+    signature = inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF)
     parameters = list(signature.parameters.values())
     given = [one for one in parameters if one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)][:2]
     missing = [

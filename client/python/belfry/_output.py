@@ -3,8 +3,6 @@
 Streams and the log are shared by all threads. The context variable of the run tells whose output it is.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -1,13 +1,10 @@
 """Payloads: values as JSON, and JSON as the types that a handler names."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import functools
 import inspect
 import json
-import types
 import typing
 from collections import abc
 from collections.abc import Callable
@@ -26,16 +23,15 @@ _JSON: dict[object, tuple[type, ...]] = {
     float: (int, float),
 }
 
-# The classes that travel as text. Python 3.10 does not read the Z of UTC.
+# The classes that travel as text.
 _TEXTS: dict[object, Callable[[str], object]] = {
-    datetime: lambda text: datetime.fromisoformat(text.replace("Z", "+00:00")),
+    datetime: datetime.fromisoformat,
     date: date.fromisoformat,
     time: time.fromisoformat,
     UUID: UUID,
     Decimal: Decimal,
 }
 
-_UNIONS = (typing.Union, types.UnionType)
 _COLLECTIONS = (abc.Mapping, abc.MutableMapping, abc.Sequence, abc.MutableSequence, abc.Iterable, abc.Collection)
 
 
@@ -85,7 +81,7 @@ def _dumped(model: Any) -> object:
 def is_input(kind: object) -> bool:
     """True for an annotation that only a payload can fit."""
     found = _class(kind)
-    if found in _UNIONS:
+    if found is typing.Union:
         return all(one is type(None) or is_input(one) for one in typing.get_args(_bare(kind)))
     return found in (*_JSON, bytes, typing.Literal, *_COLLECTIONS) or typing.is_typeddict(found) or _is_converted(kind)
 
@@ -93,9 +89,9 @@ def is_input(kind: object) -> bool:
 def is_unsupported(kind: object) -> bool:
     """True for a class that no payload is or becomes."""
     found = _class(kind)
-    if not isinstance(found, type) or found in (Any, object) or is_input(kind):
+    if found in (Any, object, typing.Union) or not isinstance(found, type) or is_input(kind):
         return False
-    return found not in _UNIONS and not inspect.isabstract(found) and not getattr(found, "_is_protocol", False)
+    return not inspect.isabstract(found) and not getattr(found, "_is_protocol", False)
 
 
 def reader(kind: object) -> Callable[[bytes], Any]:
@@ -120,7 +116,7 @@ def _is_converted(kind: object, depth: int = 0) -> bool:
 
 def _convert(kind: object, value: Any, path: str) -> Any:
     found, inner = _class(kind), typing.get_args(_bare(kind))
-    if found in _UNIONS:
+    if found is typing.Union:
         return _one_of(inner, value, path)
     if found is typing.Literal:
         for choice in inner:

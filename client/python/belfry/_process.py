@@ -4,8 +4,6 @@
 - SHUTDOWN-2: no thread waits in Rust when the interpreter goes away.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import functools

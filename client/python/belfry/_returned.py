@@ -3,8 +3,6 @@
 The handle of another queue, such as Celery's, is a plain value: handing the work on is the purpose of that handler.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
@@ -20,14 +18,6 @@ from belfry.errors import NoRetry, NotStarted, ResultUnknown
 
 _FUTURES = (Future, asyncio.Future)
 _WORK = (*_FUTURES, Coroutine, Thread, BaseProcess, Popen, ApplyResult)
-
-
-class Failures(Exception):
-    """The errors of several futures. Python 3.10 has no ``ExceptionGroup``."""
-
-    def __init__(self, exceptions: list[BaseException]) -> None:
-        super().__init__(f"{len(exceptions)} in the returned work, the first: {exceptions[0]!r}")
-        self.exceptions = exceptions
 
 
 def finish(handler: Handler, value: object) -> None:
@@ -62,7 +52,7 @@ async def finish_async(handler: Handler, value: object) -> None:
         raise error
 
 
-def is_a(value: object, name: str) -> bool:
+def _is_a(value: object, name: str) -> bool:
     """``isinstance`` for a class that may not be installed."""
     return any(kind.__name__ == name for kind in type(value).__mro__)
 
@@ -91,9 +81,7 @@ def _error_in(handler: Handler, value: object) -> BaseException | None:
     # Other work may have had effects, so a NotStarted must not stand for the whole run.
     if len(errors) == 1 and not isinstance(errors[0], NotStarted):
         return errors[0]
-    failures = Failures(errors)
-    failures.__cause__ = errors[0]
-    return failures
+    return BaseExceptionGroup(f"the returned work failed, first with {errors[0]!r}", errors)
 
 
 def _error_of(handler: Handler, part: object) -> BaseException | None:
@@ -107,7 +95,7 @@ def _error_of(handler: Handler, part: object) -> BaseException | None:
         return NoRetry(f"{returned} coroutine: {'await it' if handler.is_coroutine else 'declare it with async def'}")
     if inspect.isgenerator(part) or inspect.isasyncgen(part):
         return NoRetry(handler.is_a_generator)
-    if isinstance(part, (map, filter)) or (is_a(part, "Observable") and hasattr(part, "pipe")):
+    if isinstance(part, (map, filter)) or (_is_a(part, "Observable") and hasattr(part, "pipe")):
         return NoRetry(f"{returned} lazy {kind}: run it to its end")
     return None
 

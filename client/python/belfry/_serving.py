@@ -3,8 +3,6 @@
 - LOGGED-1: each attempt that began gets one line in the log, also if the process ends before it does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ctypes
@@ -17,7 +15,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import Context, copy_context
 from dataclasses import dataclass, field
-from typing import TypeVar, cast
+from typing import cast
 
 from belfry import _attempts, _django
 from belfry._attempts import Around, End
@@ -26,8 +24,6 @@ from belfry._handlers import Handler
 from belfry._output import captured
 from belfry.errors import BelfryError, Cancelled
 from belfry.run import Run, current
-
-Item = TypeVar("Item")
 
 _log = logging.getLogger("belfry")
 
@@ -315,7 +311,9 @@ class Serving:
             raise BelfryError(f"the event loop of the coroutines has ended: {why}") from cause
 
 
-def _arriving(descriptor: int, take: Callable[[], Sequence[Item | None]], items: deque[Item | None]) -> Iterator[Item]:
+def _arriving[Item](
+    descriptor: int, take: Callable[[], Sequence[Item | None]], items: deque[Item | None]
+) -> Iterator[Item]:
     """The items of a mailbox of the engine, until it has ``None``. ``items`` holds those that still wait."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)

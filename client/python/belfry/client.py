@@ -1,7 +1,5 @@
 """The client: schedules, triggers and the ledger."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging
@@ -13,7 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from types import BuiltinFunctionType
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, Unpack, cast
 
 from belfry import _belfry
 from belfry._handlers import misfit
@@ -34,9 +32,6 @@ from belfry.results import (
     with_instants,
 )
 from belfry.settings import ReminderSettings, Settings, for_rust
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _log = logging.getLogger("belfry")
 

@@ -1,14 +1,9 @@
 """The schedules that a service declares, and the result of declaring them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal, Unpack
 
 from belfry.settings import Settings
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 @dataclass(frozen=True, slots=True)

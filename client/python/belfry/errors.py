@@ -1,7 +1,5 @@
 """Exceptions of the package: those that a handler raises, and those that a call to the cluster ends with."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

@@ -1,7 +1,5 @@
 """The executor: takes runs for functions of Python."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
@@ -11,7 +9,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextvars import copy_context
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from belfry import _process
 from belfry._attempts import Around, End, Result, carry_out, carry_out_async
@@ -24,7 +22,7 @@ from belfry.declaration import Schedule
 from belfry.errors import BelfryError
 from belfry.run import Run, encode
 
-Function = TypeVar("Function", bound="Callable[..., None] | Callable[..., Coroutine[Any, Any, None]]")
+type _Function = Callable[..., None] | Callable[..., Coroutine[Any, Any, None]]
 
 # Seconds for which a start waits for the answer to a declaration. That outlasts an election, and is far below the 30
 # seconds that gunicorn gives a worker.
@@ -117,7 +115,7 @@ class Executor:
         self._task: asyncio.Task[None] | None = None
         self._is_stopped = False
 
-    def handler(self, name: str, *, slots: int | None = None) -> Callable[[Function], Function]:
+    def handler[Function: _Function](self, name: str, *, slots: int | None = None) -> Callable[[Function], Function]:
         """Makes a function the handler of this name. It stays callable as it is.
 
         It takes the run and its input, one of them, or nothing. The input is the payload of the schedule: as the

@@ -1,7 +1,5 @@
 """Schedules and runs as the cluster has them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal

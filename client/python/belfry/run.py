@@ -1,14 +1,12 @@
 """The run that a handler carries out."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import threading
 import uuid
 from collections.abc import Mapping
 from contextvars import ContextVar
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from belfry import _command
@@ -16,7 +14,7 @@ from belfry._belfry import Attempt
 from belfry._payload import encode as encode
 from belfry.errors import Cancelled
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def instant(millis: int) -> datetime:
@@ -68,7 +66,7 @@ class Run:
         Unless the keywords say otherwise, it is a run by hand that is due now, with an empty window and
         keys of its own, in its last attempt.
         """
-        nominal = _millis("nominal_time", nominal_time or datetime.now(timezone.utc))
+        nominal = _millis("nominal_time", nominal_time or datetime.now(UTC))
         start = nominal if window_start is None else _millis("window_start", window_start)
         if start > nominal:
             raise ValueError("window_start is after nominal_time: the window ends at the nominal time")
@@ -123,7 +121,7 @@ class Run:
     @property
     def deadline(self) -> datetime:
         """The instant at which the attempt times out."""
-        return datetime.now(timezone.utc) + timedelta(seconds=self._attempt.time_left)
+        return datetime.now(UTC) + timedelta(seconds=self._attempt.time_left)
 
     @property
     def merged_count(self) -> int:

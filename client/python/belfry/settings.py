@@ -1,11 +1,9 @@
 """The settings of a schedule, as keywords."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Literal, TypedDict, cast
 
 from belfry._handlers import name_of
@@ -218,14 +216,14 @@ def payload_value(payload: bytes) -> Any:
     try:
         value = json.loads(payload) if payload else None
         encode(value)  # JSON can escape half of a character, which UTF-8 cannot express.
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return payload
     return value
 
 
 def _zone_name(zone: tzinfo) -> str:
     # ZoneInfo has `key`, and the zones of pytz have `zone`.
-    name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
+    name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
     if not isinstance(name, str):
         raise ValueError(f'tz: {zone!r} has no IANA name: give one, or a zone such as ZoneInfo("Europe/Berlin")')
     return name

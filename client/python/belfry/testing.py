@@ -9,17 +9,13 @@ lists no changed fields. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat`
 with ``downstream`` raise :class:`NotImplementedError`.
 """
 
-from __future__ import annotations
-
-from typing import Any, TypeVar, cast
+from typing import Any, Self, cast
 
 from belfry import _belfry
 from belfry.client import AsyncClient, Client, _Base
 from belfry.executor import Executor
 
 __all__ = ["FakeAsyncClient", "FakeClient"]
-
-Fake = TypeVar("Fake", bound="_Fake")
 
 
 class _Calls:
@@ -38,7 +34,7 @@ class _Calls:
 
 class _Fake(_Base):
     @classmethod
-    def of(cls: type[Fake], executor: Executor) -> Fake:
+    def of(cls, executor: Executor) -> Self:
         """A stand-in with the schedules that an executor declares, in their namespace."""
         if executor._declared is None:
             raise ValueError("the executor declares no schedules: call executor.declare() first")

@@ -13,9 +13,6 @@ from typing import Any
 
 import belfry
 
-if sys.version_info < (3, 11):
-    from exceptiongroup import ExceptionGroup
-
 executor = belfry.Executor(
     slots=8, grace=10, namespaces="conformance", accept_late_success="BELFRY_CONFORMANCE_LATE_SUCCESS" in os.environ
 )

@@ -1,7 +1,5 @@
 """A node for the tests, and executors in processes of their own."""
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

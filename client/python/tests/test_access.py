@@ -1,7 +1,5 @@
 """A cluster with a key, which knows callers by their tokens."""
 
-from __future__ import annotations
-
 import logging
 import os
 import time

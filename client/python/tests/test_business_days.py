@@ -1,7 +1,5 @@
 """Holds the business days of a real node against numpy and dateutil. Each case follows from its seed."""
 
-from __future__ import annotations
-
 import json
 import os
 import random
@@ -75,7 +73,7 @@ def test_working_days_are_counted_as_numpy_counts_them(node: Node, seed: int) ->
     months = np.arange("2028-01", "2031-01", dtype="datetime64[M]")
     expected: list[Any] = []
     for number in numbers:
-        first, offset = (months, number - 1) if number > 0 else (months + 1, number)
+        first, offset = (months, number - 1) if number > 0 else (months + np.timedelta64(1, "M"), number)
         days = np.busday_offset(first.astype("datetime64[D]"), offset, roll="forward", busdaycal=oracle)
         expected.extend(days[days.astype("datetime64[M]") == months])
     check(node, chance, {"workdays": numbers}, expected, **fields)

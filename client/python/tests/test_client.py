@@ -1,12 +1,10 @@
 """The clients of a real node."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import MappingProxyType
 from typing import Any
 
@@ -17,7 +15,7 @@ import belfry
 
 
 def soon() -> datetime:
-    return datetime.now(timezone.utc) + timedelta(hours=1)
+    return datetime.now(UTC) + timedelta(hours=1)
 
 
 @pytest.fixture
@@ -37,7 +35,7 @@ def test_a_schedule_is_ensured_triggered_and_found(client: belfry.Client) -> Non
         assert made.name == "namespaces/default/schedules/greet"
         assert made.state == "ACTIVE"
         assert made.next_time is not None
-        assert made.next_time > datetime.now(timezone.utc)
+        assert made.next_time > datetime.now(UTC)
         run = client.trigger("greet").wait(timeout=60)
     assert (run.state, run.output, run.succeeded, run.schedule) == ("SUCCEEDED", "hello Ann\n", True, "greet")
     assert run.begin_time is not None
@@ -65,7 +63,7 @@ def test_an_update_keeps_what_it_does_not_name(client: belfry.Client, node: Node
 def test_a_quartz_expression_counts_sunday_as_1(client: belfry.Client) -> None:
     made = client.ensure("quartz", quartz="0 0 9 ? 1 2-6 2099", exclude_quartz="* * * ? * 5", handler="x")
     # 1 January 2099 is a Thursday.
-    assert made.next_time == datetime(2099, 1, 2, 9, tzinfo=timezone.utc)
+    assert made.next_time == datetime(2099, 1, 2, 9, tzinfo=UTC)
     with pytest.raises(belfry.InvalidArgument, match="--cron '0 9 L "):
         client.ensure("quartz", quartz="0 0 9 L * ?", handler="x")
     client.forget("quartz")
@@ -120,7 +118,7 @@ def test_a_late_reminder_runs_once_and_stays_until_it_is_sent(client: belfry.Cli
     def remind() -> None:
         client.remind("late-7", at, "mail", 7, retries=1, retry_backoff=1, owes="each")
 
-    at = datetime.now(timezone.utc) - timedelta(hours=1)
+    at = datetime.now(UTC) - timedelta(hours=1)
     with serving(executor):
         remind()
         while not (runs := client.runs("late-7")):
@@ -241,7 +239,7 @@ def test_coroutines_call_at_once(node: Node) -> None:
         made = await asyncio.gather(*(client.ensure(f"async-{n}", handler="nobody-has-it") for n in range(20)))
         assert len({schedule.name for schedule in made}) == 20
         run = await client.trigger("async-1")
-        with pytest.raises(asyncio.TimeoutError):
+        with pytest.raises(TimeoutError):
             await asyncio.wait_for(client.wait(run.name), 0.05)
         with pytest.raises(belfry.NotFound):
             await client.trigger("none")

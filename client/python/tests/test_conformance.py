@@ -1,7 +1,5 @@
 """The rules of proto/executors.md, as the conformance suite judges them."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Declared sets of schedules, by the stand-in and a real node."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from typing import Any

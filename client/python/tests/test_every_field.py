@@ -1,9 +1,7 @@
 """Holds the keywords against the flags, by the schedules of client/every-field.txt, which set every field."""
 
-from __future__ import annotations
-
 import shlex
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +16,7 @@ LINES = (Path(__file__).parents[2] / "every-field.txt").read_text().splitlines()
 FLAGS = dict(line.split(": ", 1) for line in LINES if not line.startswith("#"))
 
 MINUTE, HOUR = timedelta(minutes=1), timedelta(hours=1)
-YEAR_2098, YEAR_2099 = (datetime(year, 1, 1, tzinfo=timezone.utc) for year in (2098, 2099))
+YEAR_2098, YEAR_2099 = (datetime(year, 1, 1, tzinfo=UTC) for year in (2098, 2099))
 MONDAY = "years=2099 months=1 days=1,2,3,4,5,6,7 weekdays=MON#1 times=09:00"
 
 

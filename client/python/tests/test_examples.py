@@ -1,13 +1,11 @@
 """The examples of docs/python.md."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import runpy
 import sys
 from collections.abc import Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -37,7 +35,7 @@ def test_invoices_follow_the_clocks_of_berlin() -> None:
 
 
 def test_the_last_attempt_of_a_monthly_report() -> None:
-    january, february = (datetime(2027, month, 1, tzinfo=timezone.utc) for month in (1, 2))
+    january, february = (datetime(2027, month, 1, tzinfo=UTC) for month in (1, 2))
     run = belfry.Run.trial(nominal_time=february, window_start=january, attempt=3, max_attempts=3)
     assert shop.executor.trial("report", run=run).output == f"report from {january} to {february}\n"
 

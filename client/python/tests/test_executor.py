@@ -1,7 +1,5 @@
 """Executors of a real node."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -1,7 +1,5 @@
 """Executors that declare their schedules, on a node with a key and without a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools
@@ -187,7 +185,7 @@ def test_a_cancelled_start_leaves_no_executor(cluster: Cluster, client: belfry.C
     executor = release(PAY)
 
     async def lifespan() -> None:
-        with pytest.raises(asyncio.TimeoutError):
+        with pytest.raises(TimeoutError):
             await asyncio.wait_for(executor.__aenter__(), 0.05)
         assert asyncio.all_tasks() == {asyncio.current_task()}
 

@@ -1,15 +1,12 @@
 """Handlers without a cluster."""
 
-from __future__ import annotations
-
 import asyncio
-import builtins
 import logging
 import os
 import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
@@ -149,7 +146,7 @@ def test_cancelled_runs_end_at_the_next_call() -> None:
 
 def test_instants_are_aware() -> None:
     run = belfry.Run.trial()
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assert abs(run.nominal_time - now) < timedelta(minutes=1)
     assert timedelta(minutes=59) < run.deadline - now < timedelta(minutes=61)
     assert run.extend().utcoffset() == timedelta(0)
@@ -184,7 +181,7 @@ def test_a_generator_is_no_handler() -> None:
 
 
 def test_a_trial_has_the_time_and_the_attempt_that_the_test_gives() -> None:
-    january, february = datetime(2027, 1, 1, tzinfo=timezone.utc), datetime(2027, 2, 1, tzinfo=timezone.utc)
+    january, february = datetime(2027, 1, 1, tzinfo=UTC), datetime(2027, 2, 1, tzinfo=UTC)
     run = belfry.Run.trial(nominal_time=february, window_start=january, attempt=3, max_attempts=4, backfill=True)
     assert (run.window_start, run.nominal_time, run.scheduled_time) == (january, february, february)
     assert (run.attempt, run.max_attempts, run.backfill) == (3, 4, True)
@@ -282,9 +279,9 @@ def test_an_exception_that_forbids_a_retry_is_not_hidden_by_another() -> None:
         trial = executor_with(partial(raises, error), around=cleans_up).trial("work")
         assert (trial.result, trial.message) == (result, "paid?")
         assert "the network is away" in trial.output
-    if group := getattr(builtins, "ExceptionGroup", None):
-        errors = group("tasks", [belfry.Unanswered(), KeyError(), group("inner", [belfry.ResultUnknown()])])
-        assert executor_with(partial(raises, errors)).trial("work").result == "unknown"
+    inner = ExceptionGroup("inner", [belfry.ResultUnknown()])
+    errors = ExceptionGroup("tasks", [belfry.Unanswered(), KeyError(), inner])
+    assert executor_with(partial(raises, errors)).trial("work").result == "unknown"
 
 
 def test_mistakes_are_named() -> None:

@@ -1,13 +1,14 @@
 """Payloads as the types that handlers name."""
 
+# The annotations here are text. test_late_annotations.py has those that are evaluated late.
 from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from uuid import UUID, uuid4
 
 import pydantic
@@ -60,16 +61,13 @@ class Refund(Line):
 class SameAsLine(Line): ...
 
 
-Item = TypeVar("Item")
-
-
 @dataclass
-class Envelope(Generic[Item]):
+class Envelope[Item]:
     first: Item
     others: list[Item]
 
 
-DUE = datetime(2027, 1, 31, 9, tzinfo=timezone.utc)
+DUE = datetime(2027, 1, 31, 9, tzinfo=UTC)
 LINE = Line(uuid4(), Decimal("19.90"))
 ORDER = Order([LINE], DUE, Currency.EUR, "refund", date(2027, 2, 1), {7: (LINE, LINE)})
 INVOICE = Invoice(customerId=7, due=DUE)

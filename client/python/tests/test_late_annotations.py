@@ -1,4 +1,4 @@
-"""Annotations that are evaluated late, as from CPython 3.14 on. check.sh runs this file on the newest CPython."""
+"""Annotations that are evaluated late, which may name classes that are defined later or never."""
 
 from conftest import Start
 

@@ -1,7 +1,5 @@
 """The lines of attempts in the log of a service."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

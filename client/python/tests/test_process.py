@@ -1,7 +1,5 @@
 """Executors in the life of a process: start, exit, signals, forks and children."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

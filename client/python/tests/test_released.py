@@ -1,7 +1,5 @@
 """Programs that were written against the last release run unchanged: its examples, and the recipes of its manual."""
 
-from __future__ import annotations
-
 import asyncio
 import runpy
 import threading

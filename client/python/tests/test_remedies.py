@@ -1,11 +1,9 @@
 """Settling, repeating, repairing and dismissing, judged by the calls of the handler."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import Node, serving
@@ -41,7 +39,7 @@ def bank(node: Node) -> Iterator[Bank]:
 
 def first_run(client: belfry.Client, name: str) -> belfry.RunInfo:
     """The ended run of a reminder that is due, and that stays after a success."""
-    client.remind(name, datetime.now(timezone.utc), "remedies", then_delete=False, owes="each")
+    client.remind(name, datetime.now(UTC), "remedies", then_delete=False, owes="each")
     while not (runs := client.runs(name)):
         pass
     return client.wait(runs[0].name, 60)

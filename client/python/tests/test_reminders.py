@@ -1,6 +1,6 @@
 """Reminders that failed or are moved."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import Node, executor_with, serving
@@ -11,7 +11,7 @@ import belfry
 
 def test_a_corrected_reminder_warns_and_runs_with_again(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     client = belfry.Client(namespace="corrected")
-    due = datetime.now(timezone.utc)
+    due = datetime.now(UTC)
     sent = []
 
     def mail(_: belfry.Run, address: str) -> None:
@@ -33,7 +33,7 @@ def test_a_corrected_reminder_warns_and_runs_with_again(node: Node, caplog: pyte
 def test_a_moved_reminder_cancels_its_waiting_run(node: Node, waits_for: str) -> None:
     namespace = f"moved-{waits_for}"
     client = belfry.Client(namespace=namespace)
-    due = datetime.now(timezone.utc)
+    due = datetime.now(UTC)
     tried = []
 
     def mail(day: str) -> None:

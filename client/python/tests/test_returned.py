@@ -1,7 +1,5 @@
 """Handlers that return their work before it has ended."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import threading
@@ -58,6 +56,17 @@ def test_futures_decide_the_result(kind: str, errors: list[type[Exception] | Non
     with ThreadPoolExecutor(1) as pool:
         assert result_of(work, is_async=kind in ("task", "future of a coroutine")) == expected
         assert len(ended) == len(errors)
+
+
+def test_the_output_has_the_error_of_each_future() -> None:
+    def pay(bank: str) -> None:
+        raise RuntimeError(f"{bank} refuses")
+
+    with ThreadPoolExecutor(1) as pool:
+        trial = executor_with(lambda: [pool.submit(pay, bank) for bank in "AB"]).trial("work")
+    assert "A refuses" in trial.message
+    assert "RuntimeError: A refuses" in trial.output
+    assert "RuntimeError: B refuses" in trial.output
 
 
 def test_a_cancel_reaches_a_returned_task() -> None:

@@ -9,8 +9,6 @@ The services know nothing of the tests. A trigger on the table that their handle
 Beside the runs that are held, a steady schedule starts one run a second, which passes the gate.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools
@@ -23,7 +21,7 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, ClassVar
 from urllib.parse import urlencode
@@ -37,7 +35,7 @@ from harness.python.times import PATIENCE, until
 import belfry
 
 EXAMPLES = Path(__file__).parents[1] / "examples"
-NOW = datetime.now(timezone.utc).isoformat()
+NOW = datetime.now(UTC).isoformat()
 REQUESTS_MAX = 30
 ENDS = ("SUCCEEDED", "FAILED")
 

@@ -1,12 +1,10 @@
 """The stand-in and a real node, by the same tests."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import itertools
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -88,7 +86,7 @@ def test_an_update_keeps_the_pause_and_what_it_does_not_name(client: belfry.Clie
         client.pause("kept", "")
     paused = client.pause("kept", "holidays")
     assert (paused.state, paused.pause_reason) == ("PAUSED", "holidays")
-    kept = client.ensure("kept", at=EIGHT, handler="h", no_retry_codes=[], tz=timezone.utc)
+    kept = client.ensure("kept", at=EIGHT, handler="h", no_retry_codes=[], tz=UTC)
     assert (kept.state, kept.settings["priority"], kept.tz, kept.next_time) == ("PAUSED", 7, "UTC", EIGHT)
     assert not kept.settings.keys() & {"cron", "exclude_cron", "no_retry_codes"}
     assert client.resume("kept").state == "ACTIVE"

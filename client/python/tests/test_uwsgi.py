@@ -1,7 +1,5 @@
 """Clients and executors under uWSGI, which forks its workers in C and calls none of Python's hooks. Checks FORK-2."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import os
@@ -24,7 +22,7 @@ import asyncio, belfry, datetime, logging, os, sys, time, uwsgidecorators
 
 client, async_client, loop = belfry.Client(), belfry.AsyncClient(), asyncio.new_event_loop()
 executor = belfry.Executor(grace=60)
-tomorrow = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=1)
+tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
 
 @executor.handler("work")
 def work():
@@ -52,7 +50,7 @@ class Uwsgi:
             pytest.fail("this test needs uWSGI: put it on the PATH, or name it in UWSGI")
         self._socket, self.log = folder / "http", folder / "uwsgi.log"
         (folder / "shop.py").write_text(_APPLICATION + at_load)
-        # uWSGI has a Python of its own, and the package fits each one.
+        # UWSGI may name a program that does not see this environment.
         (folder / "belfry").symlink_to(Path(belfry.__file__).parent)
         command = [program, "--master", f"--http-socket={self._socket}", "--module=shop", *flags]
         with self.log.open("w") as log:

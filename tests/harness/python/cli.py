@@ -17,7 +17,7 @@ from harness.python.times import PATIENCE, until
 
 Json = dict[str, Any]
 # The clusters that have not been closed.
-OPEN: set["Cli"] = set()
+OPEN: set[Cli] = set()
 
 
 class Cli(ABC):

@@ -29,7 +29,7 @@ def schedule_of(row: Json) -> str:
 
 
 class Node:
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.name = cluster, f"node-{len(cluster.nodes) + 1}"
         self.data, self.program = cluster.folder / self.name, cluster.program
         self.environment: dict[str, str] = {}
@@ -64,7 +64,7 @@ class Node:
             connection.request("GET", path)
             answer = connection.getresponse()
             return answer.read().decode() if answer.status == 200 else ""
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return ""
         finally:
             connection.close()

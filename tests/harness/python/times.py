@@ -2,10 +2,7 @@
 
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
-from typing import TypeVar
-
-T = TypeVar("T")
+from datetime import UTC, datetime
 
 # Seconds that only a hang reaches.
 PATIENCE = 180
@@ -13,7 +10,7 @@ HOUR = 3600
 DAY = 24 * HOUR
 
 
-def until(what: str, look: Callable[[], T | None], pause: float = 0.1) -> T:
+def until[T](what: str, look: Callable[[], T | None], pause: float = 0.1) -> T:
     """Waits until `look` gives a true value, and returns that value."""
     end = time.monotonic() + PATIENCE
     while not (found := look()):
@@ -27,8 +24,8 @@ def seconds(text: str) -> int:
 
 
 def exact_seconds(text: str) -> float:
-    return datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
+    return datetime.fromisoformat(text).timestamp()
 
 
 def stamp(at: float) -> str:
-    return datetime.fromtimestamp(at, timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -141,7 +141,7 @@ class Company:
                     assert answer.status not in range(400, 500), answer.read()
                     if answer.status == 200:
                         return {"schedules": [], **json.load(answer)}
-                except (OSError, http.client.HTTPException):
+                except OSError, http.client.HTTPException:
                     pass
                 finally:
                     connection.close()

@@ -63,7 +63,7 @@ def wait_for_rest(tracer: int, command: int) -> None:
     def state(folder: Path) -> str:
         try:
             return (folder / "stat").read_text().rpartition(") ")[2][0]
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return "gone"
 
     def is_at_rest() -> bool:

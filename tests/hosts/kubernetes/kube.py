@@ -12,13 +12,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 from harness.python.checkout import ROOT
 
 Json = Any
-T = TypeVar("T")
 
 STATE = Path(os.environ["LAB"]).resolve() / "cluster"
 API_SERVER = "10.200.0.1:6443"
@@ -37,7 +36,7 @@ GROUPS = {
 }
 
 
-def wait_for(what: str, probe: Callable[[], T | None], within: float = DEADLINE) -> T:
+def wait_for[T](what: str, probe: Callable[[], T | None], within: float = DEADLINE) -> T:
     """Calls `probe` each second until its result is true, and returns that. A failed `assert` in it means "not yet"."""
     __tracebackhide__ = True
     until = time.monotonic() + within

@@ -1,7 +1,5 @@
 """A service on three nodes with a cluster key: its processes, and the witness file that its runs write."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools

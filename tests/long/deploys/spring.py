@@ -2,7 +2,7 @@
 
 A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
 a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It starts 19 JVMs,
-takes minutes, and needs Python 3.11, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
+takes minutes, and needs Python 3.15, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
 
 A second service then goes through roles.py, on Spring Boot 3 and 4.
 """

@@ -8,8 +8,6 @@ Each process declares its schedules when it starts. Each run notes its period in
 it ends. In the end the periods of each item must follow each other without a gap or an overlap.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ The test starts and stops processes and kills leaders. After the setup it gives 
 ROLL_BACK_AFTER replaces the default of ``dispatch.roll_back_after``, as in ``ROLL_BACK_AFTER=18s``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -25,7 +25,7 @@ class Execution(NamedTuple):
     exit_code: int
 
     @classmethod
-    def parse(cls, line: str) -> "Execution":
+    def parse(cls, line: str) -> Execution:
         run, token, start, nominal, code = line.split()
         return cls(run, int(token), exact_seconds(start), exact_seconds(nominal), int(code))
 

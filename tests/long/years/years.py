@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from enum import Enum
 from itertools import pairwise
 from pathlib import Path
@@ -101,7 +101,7 @@ def plan(half: int, draw: random.Random) -> list[Stop]:
     payouts += [Payout.PLAIN] * (6 - len(payouts))
     draw.shuffle(payouts)
     stops = [
-        Stop(int(datetime(FIRST_YEAR + half // 2, month, day, 6, tzinfo=timezone.utc).timestamp()), payout)
+        Stop(int(datetime(FIRST_YEAR + half // 2, month, day, 6, tzinfo=UTC).timestamp()), payout)
         for month, payout in enumerate(payouts, 1 + half % 2 * 6)
         for day in DAYS
     ]
@@ -161,7 +161,7 @@ class Life:
 
     def live(self, stop: Stop) -> None:
         """Jumps to a stop, and returns when all its runs have ended. Its export may still be at work."""
-        day = datetime.fromtimestamp(stop.at, timezone.utc).day
+        day = datetime.fromtimestamp(stop.at, UTC).day
         self.order_reminders(stop.at - DAY)
         if stop.export is not Export.PLAIN:
             self.finish_export()

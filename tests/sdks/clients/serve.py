@@ -3,7 +3,7 @@
 import os
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import belfry
@@ -29,7 +29,7 @@ def mail(run: belfry.Run) -> None:
 
 @executor.handler("order")
 def order(run: belfry.Run) -> None:
-    belfry.Client().remind("reminder", datetime.now(timezone.utc), "mail", **RETRIED)
+    belfry.Client().remind("reminder", datetime.now(UTC), "mail", **RETRIED)
 
 
 # The types refuse a future, but many services have no type checker.

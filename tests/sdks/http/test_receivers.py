@@ -5,7 +5,7 @@ import os
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from urllib.error import HTTPError
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -226,7 +226,7 @@ def test_only_a_fresh_signature_gets_an_answer(url: str) -> None:
     body = json.dumps({"type": "run.status", "data": {"period_key": "never started"}})
 
     def signed(age: timedelta) -> dict[str, str]:
-        time = datetime.now(timezone.utc) - age
+        time = datetime.now(UTC) - age
         signature = Webhook(KEY).sign("id", time, body)
         return {"webhook-id": "id", "webhook-timestamp": str(int(time.timestamp())), "webhook-signature": signature}
 

@@ -1,7 +1,5 @@
 """The service of docs/customers.md: each customer gets a digest every day, at a time of their choice."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, datetime, time
 from zoneinfo import ZoneInfo
