@@ -1,5 +1,4 @@
-//! A follower that was away for so long that the log was purged catches up by snapshot, over a link that is
-//! slow, while writes go on.
+//! A follower that was away catches up over a slow link: by the log, or by a snapshot if the log was purged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,22 +14,21 @@ const CONFIG: &str = "[raft]\nlog_keep_mib = 1\ncheckpoint_interval = \"1s\"\n";
 /// Bytes of each schedule: some thousand of them are more than the log keeps.
 const PAYLOAD_BYTES: usize = 8 * 1024;
 const SCHEDULES: u64 = 400;
+const SLOW: Link = Link { delay: Duration::from_millis(30), bytes_per_second: Some(1 << 20), ..Link::FAST };
 
 async fn create(client: &Client, number: u64) {
     let request = creation("default", format!("s{number}"), "0 3 1 1 *", shell(noise(number, PAYLOAD_BYTES)));
     client.create_schedule(request).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_arrives_over_a_slow_link_while_writes_go_on() {
-    let mut cluster = Cluster::start(3, CONFIG).await.unwrap();
+/// Stops node 3, puts it behind a proxy, and creates the schedules without it.
+async fn leave_behind(cluster: &mut Cluster, config: &str) -> (Proxy, Client) {
     let target = cluster.peer(3).parse().unwrap();
     let proxy = Proxy::start(target, Link::FAST).await.unwrap();
-    let behind = cluster.metric(3, "belfry_raft_last_log_index").await.unwrap() + 10.0;
     for id in 1..=3 {
         cluster.stop_node(id).await.unwrap();
     }
-    cluster.detour(3, proxy.address(), CONFIG).unwrap();
+    cluster.detour(3, proxy.address(), config).unwrap();
     for id in [1, 2] {
         cluster.start_node(id).unwrap();
     }
@@ -39,6 +37,25 @@ async fn a_snapshot_arrives_over_a_slow_link_while_writes_go_on() {
     for number in 0..SCHEDULES {
         create(&client, number).await;
     }
+    (proxy, client)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn megabytes_of_the_log_arrive_over_a_slow_link() {
+    let mut cluster = Cluster::start(3, "").await.unwrap();
+    let (proxy, _) = leave_behind(&mut cluster, "").await;
+    proxy.set(SLOW);
+    cluster.start_node(3).unwrap();
+    let digests = cluster.settled_digests().await.unwrap();
+    assert!(digests.len() == 3 && digests[&3] == digests[&1], "APPLY-1: {digests:?}");
+    assert!(proxy.delayed() > 0 && !cluster.logs().contains("installed a snapshot"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_arrives_over_a_slow_link_while_writes_go_on() {
+    let mut cluster = Cluster::start(3, CONFIG).await.unwrap();
+    let behind = cluster.metric(3, "belfry_raft_last_log_index").await.unwrap() + 10.0;
+    let (proxy, client) = leave_behind(&mut cluster, CONFIG).await;
     // Wait until the logs lack the entries that node 3 needs. Only a checkpoint has them.
     let start = Instant::now();
     for id in [1, 2] {
@@ -48,7 +65,7 @@ async fn a_snapshot_arrives_over_a_slow_link_while_writes_go_on() {
         }
     }
 
-    proxy.set(Link { delay: Duration::from_millis(30), bytes_per_second: Some(1 << 20), ..Link::FAST });
+    proxy.set(SLOW);
     let (done, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let writer = tokio::spawn({
         let (client, done, written) = (client.clone(), done.clone(), written.clone());

@@ -26,8 +26,9 @@ use super::syncs::Syncs;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::store::{Durable, LogEntry, LogPort};
 
-/// Bytes of entries in one append message: enough to fill the network, few enough to be sent again.
-const REPLICATE_BYTES_MAX: usize = 2 << 20;
+/// Bytes of entries in one append message. A ping waits behind them, so a link must carry them within the keep-alive.
+/// Otherwise the connection ends before the answer, and the leader sends the same message for ever.
+const REPLICATE_BYTES_MAX: usize = 256 << 10;
 
 /// The log as openraft sees it. Clones share it.
 #[derive(Clone)]

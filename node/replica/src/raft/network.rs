@@ -46,7 +46,7 @@ use super::stragglers::{Sent, Stragglers};
 use super::types::{RpcError, Snapshot, TypeConfig, Vote};
 use crate::store::Offload;
 
-/// Bytes of the largest message between nodes. A batch of entries has at most 2 MiB, or is one larger entry.
+/// Bytes of the largest message between nodes. A batch of entries has at most 256 KiB, or is one larger entry.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Flow-control window of a stream. The default of 64 KiB would limit a link with a long delay.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
