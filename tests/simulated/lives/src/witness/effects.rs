@@ -252,6 +252,11 @@ impl Effects {
         }
     }
 
+    /// Gives up the paused periods of the items that a former level has deleted.
+    pub(crate) fn forget_pauses_except(&mut self, kept: &[String]) {
+        self.periods.iter_mut().for_each(|((own, _), it)| it.is_paused &= kept.contains(own));
+    }
+
     pub(crate) fn stop(&mut self, part: BackfillId) {
         self.stopped.insert(part);
     }
