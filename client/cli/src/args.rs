@@ -246,8 +246,6 @@ pub(crate) fn refusal(error: &clap::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use clap::FromArgMatches as _;
-
     use super::*;
 
     /// Reads a line without the variables of the person who runs the tests.

@@ -66,6 +66,7 @@ impl HttpHandler {
 
     fn in_environment(variable: impl Fn(&str) -> Option<String>) -> Self {
         // An error means that the process has chosen a provider already.
+        #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let proxies = proxies(variable);
         let client = client_settings(&proxies).build().or_else(|error| {

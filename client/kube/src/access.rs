@@ -143,6 +143,7 @@ impl Access {
 /// Redirects are not followed: an API server sends none, and a POST would be sent twice.
 fn settings() -> ClientBuilder {
     // An error means that the process has chosen a provider already.
+    #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()
         .no_proxy()

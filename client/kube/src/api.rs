@@ -463,6 +463,7 @@ mod tests {
 
     /// Answers two calls over TLS with an empty list. Returns their `authorization` headers.
     fn answer_two(listener: &TcpListener) -> Vec<String> {
+        #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
         let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
         let config =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();

@@ -43,7 +43,7 @@ impl Stage {
     /// Notes that the executor gave the run up. Returns true if its code is still running.
     pub(crate) fn give_up(&self) -> bool {
         let gives_up = |stage| (stage != ENDED).then_some(GIVEN_UP);
-        self.stage.fetch_update(Ordering::AcqRel, Ordering::Acquire, gives_up) == Ok(RUNNING)
+        self.stage.try_update(Ordering::AcqRel, Ordering::Acquire, gives_up) == Ok(RUNNING)
     }
 }
 

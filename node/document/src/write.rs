@@ -169,7 +169,7 @@ impl Serialize for Encoded<'_> {
 impl<'a> Encoded<'a> {
     fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
         let fields = &self.shape.fields;
-        let mut values: SmallVec<[Raw<'_>; FIELDS_USUAL]> = SmallVec::new();
+        let mut values: SmallVec<Raw<'_>, FIELDS_USUAL> = SmallVec::new();
         values.resize(fields.len(), Raw::Unset);
         let mut records = Records(self.bytes);
         loop {

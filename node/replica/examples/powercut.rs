@@ -79,7 +79,7 @@ fn write(path: &Path, with_log: bool) -> Result<(), Box<dyn Error>> {
         if !with_log {
             return;
         }
-        for index in 1.. {
+        for index in 1..u64::MAX {
             log.append(
                 vec![entry(index)],
                 Box::new(move |outcome| {

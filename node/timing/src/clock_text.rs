@@ -132,7 +132,9 @@ pub fn format_local(unix_millis: i64, zone: &TimeZone) -> String {
 /// Writes an instant as people read it off a clock and a calendar: `Mon 2026-11-23 03:00:00 CET`.
 pub fn format_clock(unix_millis: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(unix_millis) {
-        Ok(instant) => instant.to_zoned(zone.rules()).strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string(),
+        Ok(instant) => {
+            instant.to_zoned_datetime(zone.rules()).strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string()
+        }
         Err(_) => format_local(unix_millis, zone),
     }
 }

@@ -266,6 +266,7 @@ impl ResolvesClientCert for Chains {
 }
 
 /// The cryptography of nodes: that of rustls itself, which can also sign.
+#[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -329,6 +329,7 @@ impl SignatureVerificationAlgorithm for Signature {
 /// The other side of each test is the provider of rustls itself.
 #[cfg(test)]
 #[cfg(feature = "node")]
+#[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
 mod tests {
     use rcgen::{CertificateParams, KeyPair};
     use rustls::ServerConfig;

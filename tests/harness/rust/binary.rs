@@ -40,8 +40,8 @@ fn built(kind: &str, name: &str) -> anyhow::Result<PathBuf> {
 /// Builds a program with the profile and the build folder of the running one.
 fn build(kind: &str, name: &str) -> anyhow::Result<PathBuf> {
     let running = std::env::current_exe()?;
-    // A test lies in target/PROFILE/deps, and a program in target/PROFILE.
-    let folder = running.ancestors().skip(1).find(|folder| !folder.ends_with("deps"));
+    // A test lies below target/PROFILE/build, and a program in target/PROFILE.
+    let folder = running.ancestors().find(|folder| folder.join("build").is_dir());
     let folder = folder.context("this program lies in no build folder")?;
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--quiet", "--locked", "--message-format=json-render-diagnostics", kind, name]);

@@ -194,7 +194,7 @@ async fn repeat<T>(
     call: impl AsyncFn(&Team, usize, u64) -> Result<T, Status>,
 ) {
     let caller = async |caller: usize| {
-        for number in 0.. {
+        for number in 0..u64::MAX {
             if call(&ways[caller % ways.len()], caller, number).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }

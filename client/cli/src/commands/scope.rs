@@ -12,7 +12,7 @@ use crate::text;
 
 /// The failure for a scope without any schedule, or `None` if the user has named no scope (SCOPE-1).
 pub(crate) fn nothing_found(context: &Context, selector: &str, verb: &str) -> Option<Failure> {
-    let namespace = Some(context.global.namespace.as_str()).filter(|_| context.global.names_namespace);
+    let namespace = context.global.names_namespace.then_some(context.global.namespace.as_str());
     let namespace = namespace.filter(|name| *name != "-" || selector.is_empty());
     in_words(namespace, selector, verb).map(Failure::usage)
 }

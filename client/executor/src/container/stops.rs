@@ -130,7 +130,7 @@ impl Heard {
 /// Reads events, and opens another stream when one breaks.
 async fn listen(engine: Engine, name: String, first: Child, heard: watch::Sender<Heard>) {
     read(first, &name, &heard).await;
-    for tries in 0_u64.. {
+    for tries in 0..u64::MAX {
         let has_events = heard.borrow().has_events;
         sleep(if has_events || tries < QUICK_TRIES { TRY_AGAIN } else { SILENT_MAX }).await;
         let Ok(stream) = engine.events(&name) else { continue };

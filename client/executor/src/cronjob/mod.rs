@@ -81,9 +81,10 @@ impl CronJobHandler {
             Box::pin(adoption.run())
         };
         if self.namespaces.is_empty() {
-            return std::future::pending().await;
+            std::future::pending().await
+        } else {
+            select_all(self.namespaces.iter().map(of_namespace)).await.0
         }
-        select_all(self.namespaces.iter().map(of_namespace)).await.0
     }
 
     /// Creates the Job of an attempt, or finds the one that Kubernetes has made for its instant. An error is the outcome.

@@ -68,7 +68,6 @@ impl<'a> Trigger<'a> {
     ///
     /// # Errors
     /// [`ClientError::NotEnded`] once the run was made, whatever went wrong after that. All others come from the trigger.
-    #[must_use]
     pub fn wait(self, limit: Duration) -> Call<'a, Run> {
         let (client, is_item) = (self.client, self.schedule.contains(SEPARATOR));
         Box::pin(async move {

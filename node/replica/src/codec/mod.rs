@@ -840,7 +840,7 @@ mod tests {
         }
         let both = pb::Block { totals: pb::Block::decode(plain).unwrap().totals, ..block(lz4.clone()) };
         assert!(matches!(decode(both), Err(CodecError::CompressedWithMore)));
-        let twice = lz4_flex::compress_prepend_size(&block(lz4).encode_to_vec());
+        let twice = lz4_flex::block::compress_prepend_size(&block(lz4).encode_to_vec());
         assert!(matches!(decode(block(twice.into())), Err(CodecError::CompressedWithMore)));
     }
 

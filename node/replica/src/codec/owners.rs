@@ -138,8 +138,10 @@ pub(super) fn decode_ownership(ownership: pb::Ownership) -> Arc<Ownership> {
         redefined_at: ownership.redefined_unix_ms.map(UnixMillis),
         withdrawn: ownership
             .withdrawn_unix_ms
-            .chunks_exact(2)
-            .map(|it| Window::new(UnixMillis(it[0]), UnixMillis(it[1])))
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&[start, end]| Window::new(UnixMillis(start), UnixMillis(end)))
             .collect(),
     })
 }

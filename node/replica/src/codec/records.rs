@@ -81,7 +81,8 @@ pub fn compress_block(value: Bytes) -> Bytes {
     if value.len() > UNCOMPRESSED_BYTES_MAX {
         return value;
     }
-    let block = pb::Block { lz4: lz4_flex::compress_prepend_size(&value).into(), ..Default::default() };
+    let block =
+        pb::Block { lz4: lz4_flex::block::compress_prepend_size(&value).into(), ..Default::default() };
     if block.encoded_len() < value.len() { block.encode_to_vec().into() } else { value }
 }
 
@@ -97,7 +98,7 @@ fn decompress_block<'a>(lz4: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], C
     if room.len() < said {
         *room = vec![0; said];
     }
-    let found = lz4_flex::decompress_into(packed, &mut room[..said]).map_err(malformed)?;
+    let found = lz4_flex::block::decompress_into(packed, &mut room[..said]).map_err(malformed)?;
     if found != said {
         return Err(CodecError::CompressedSize { said, max: found });
     }

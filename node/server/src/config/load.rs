@@ -154,7 +154,8 @@ fn merge(given: &[Layer], defaults: Config) -> Result<(Config, Figment), ConfigE
     );
     let figment = layers.fold(Figment::new(), Figment::merge);
     let config = figment.extract::<Config>().map_err(|error| {
-        let origin = error.metadata.as_ref().map_or_else(|| DEFAULT.to_owned(), |from| from.name.to_string());
+        let origin =
+            error.origins().first().map_or_else(|| DEFAULT.to_owned(), |from| from.metadata.name.to_string());
         ConfigError::Value(Problem { key: error.path.join("."), origin, why: why(&error.kind) })
     })?;
     Ok((config, figment))

@@ -228,6 +228,7 @@ struct Served {
 
 impl Served {
     async fn start() -> Self {
+        #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
         let config =
             rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let (certificate, key) =

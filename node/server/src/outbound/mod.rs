@@ -79,6 +79,7 @@ pub(crate) fn client(timeout: Duration) -> Option<Client> {
 
 fn settings(timeout: Duration) -> ClientBuilder {
     // An error only means that the process has chosen a provider already.
+    #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     proxies()
         .fold(Client::builder().no_proxy(), ClientBuilder::proxy)

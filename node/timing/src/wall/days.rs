@@ -233,7 +233,7 @@ impl Shape {
         for _ in 1..nth {
             days &= days.wrapping_sub(1);
         }
-        days & days.wrapping_neg()
+        days.isolate_lowest_one()
     }
 
     /// The `nth` such weekday from the month's end, from 1, as a bit, or 0 if the month has fewer.

@@ -99,7 +99,7 @@ fn numbered(mut bits: u32, number: i8) -> u32 {
     for _ in 1..number {
         bits &= bits.wrapping_sub(1);
     }
-    bits & bits.wrapping_neg()
+    bits.isolate_lowest_one()
 }
 
 impl Default for Workweek {

@@ -47,7 +47,7 @@ impl Door {
             Self::SHUT => Some(Self::SHUT),
             _ => Some(left - 1),
         };
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
     }
 }
 

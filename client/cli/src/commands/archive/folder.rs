@@ -196,7 +196,7 @@ impl Folder {
         let track = &mut self.state.tracks[place];
         let mut file = OpenOptions::new().read(true).write(true).open(&path)?;
         let length = file.metadata()?.len();
-        let mut last = [b'\n'];
+        let mut last = *b"\n";
         if length < track.bytes
             || (track.bytes > 0 && file.read_exact_at(&mut last, track.bytes - 1).is_ok() && last != *b"\n")
         {

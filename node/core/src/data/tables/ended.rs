@@ -82,7 +82,7 @@ impl EndedPage {
             present |= bit_of(run.id);
             endings.set(place_in_page(run.id), &run.state.ending()?);
             let row = PackedRun::of(run, &mut former, &mut executors)?;
-            packed = postcard::to_extend(&row, packed).expect("a row has nothing that cannot be written");
+            postcard::to_extend(&row, &mut packed).expect("a row has nothing that cannot be written");
         }
         let (packed, executors) = (packed.into(), executors.into());
         Some(Self { present, packed_places: present, endings, packed, executors, unpacked: OnceLock::new() })

@@ -23,7 +23,7 @@ pub(crate) struct HandleSet<H> {
 #[derive(Clone)]
 enum Handles {
     /// A list of [`FEW`] at most.
-    Few(SmallVec<[u64; 2]>),
+    Few(SmallVec<u64, 2>),
     /// Bits, boxed because there is a set for every instant and most sets have few handles.
     Many(Box<BitSet>),
 }

@@ -30,7 +30,7 @@ pub(crate) struct RowIndex(Table<ScheduleId, RowsByIdentity>);
 #[derive(Clone)]
 enum RowsByIdentity {
     /// A sorted list of [`FEW`] at most.
-    Few(SmallVec<[(Identity, RunId); 1]>),
+    Few(SmallVec<(Identity, RunId), 1>),
     Many(BTreeMap<Identity, RunId>),
 }
 
@@ -46,7 +46,7 @@ impl RowIndex {
     #[must_use]
     pub(crate) fn insert(&mut self, schedule: ScheduleId, identity: Identity, id: RunId) -> bool {
         let Some(rows) = self.0.get_mut(&schedule) else {
-            self.0.insert(schedule, RowsByIdentity::Few(SmallVec::from_buf([(identity, id)])));
+            self.0.insert(schedule, RowsByIdentity::Few(SmallVec::inline([(identity, id)])));
             return true;
         };
         match rows {

@@ -8,11 +8,11 @@ use crate::data::ids::RunId;
 
 /// Runs in order of handle. Nearly all sets have one or two, which need no memory of their own.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct RunSet(SmallVec<[RunId; 2]>);
+pub(crate) struct RunSet(SmallVec<RunId, 2>);
 
 impl RunSet {
     pub(crate) const fn new() -> Self {
-        Self(SmallVec::new_const())
+        Self(SmallVec::new())
     }
 
     pub(crate) fn insert(&mut self, id: RunId) {

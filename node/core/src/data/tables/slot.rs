@@ -78,7 +78,7 @@ static NO_LANES: Lanes = Lanes {
     manual: RunSet::new(),
     open: RunSet::new(),
     recovering: None,
-    ready: Ready::new_const(),
+    ready: Ready::new(),
 };
 
 /// Lanes for a reader, made for it if the schedule keeps none.
@@ -99,7 +99,7 @@ impl Deref for Seen<'_> {
 }
 
 /// The few runs of one schedule that may begin now, in the order in which they became ready.
-pub(crate) type Ready = SmallVec<[RunId; 2]>;
+pub(crate) type Ready = SmallVec<RunId, 2>;
 
 /// The lane of a run before its first begin.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

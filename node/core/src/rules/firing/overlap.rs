@@ -116,7 +116,7 @@ pub(crate) struct Fates {
     pub(crate) starts: Ready,
     /// At a turn: the first and the newest row that have to wait, and the first missed one. Each row is one of them
     /// when it comes.
-    pub(crate) waits: SmallVec<[(RunId, Reason); 3]>,
+    pub(crate) waits: SmallVec<(RunId, Reason), 3>,
 }
 
 /// Decides about the rows of a schedule. `row` gives the facts about each run in `lanes`, and about that of the occasion.
