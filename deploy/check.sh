@@ -12,8 +12,6 @@ fail() { printf '%s\n' "$@" >&2; exit 1; }
 missing() { ! command -v "$1" >/dev/null; }
 
 packages=()
-python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
-if missing helm && missing npm; then packages+=(npm); fi
 missing shellcheck && packages+=(shellcheck)
 missing jq && packages+=(jq)
 if [ ${#packages[@]} -gt 0 ] || missing promtool; then

@@ -38,6 +38,8 @@ jobs:
           TZDATA_CHECKED: ${{ vars.TZDATA_CHECKED }}
       - &rust
         run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
+      - &toolchains
+        uses: ./.github/actions/toolchains
       - run: >-
           deploy/release.sh crates chart npm go java sdist
           --image "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/belfry" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
@@ -60,6 +62,7 @@ jobs:
     steps:
       - *checkout
       - *rust
+      - *toolchains
       - name: Install the tools
         run: |
           rustup component add llvm-tools
@@ -76,7 +79,7 @@ jobs:
         run: |
           cp target/publish/* target/trial
           sudo deploy/package-test.sh target/trial/*.deb "$RUNNER_TEMP/debian"
-          sudo deploy/release-test.sh target/trial "$RUNNER_TEMP/debian"
+          sudo env "PATH=$PATH" deploy/release-test.sh target/trial "$RUNNER_TEMP/debian"
           deploy/release/first_job.py target/trial/belfry_cli-*.whl target/trial/belfry_sdk-*.tar.gz
       - *upload
 
@@ -87,6 +90,7 @@ jobs:
     steps:
       - *checkout
       - *rust
+      - *toolchains
       - run: brew install bash coreutils
       - run: PATH=$(brew --prefix coreutils)/libexec/gnubin:$(brew --prefix)/bin:$PATH deploy/release.sh packages cli-wheel sdk-wheel
       - run: deploy/release/first_job.py target/publish/*.whl
@@ -167,10 +171,9 @@ jobs:
     steps:
       - *checkout
       - *download
-      # Trusted publishing needs npm 11.5.1, and Node.js 22 comes with npm 10.
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - run: deploy/release/publish.sh target/publish npm
 
   crates:

@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 120
     # The tiers install Debian's packages. Their tests need root, network namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       # The tests start containers, whose overlay file system cannot lie on another one.
       volumes: [/tmp]
@@ -27,12 +27,7 @@ jobs:
           persist-credentials: false
           # The gate chooses its parts from the history, and tests take the program and the examples of the last release from it.
           fetch-depth: 0
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 22
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchains
       - run: rustup component add clippy rustfmt
       - name: Let root use the runner's checkout
         run: chown -R root .

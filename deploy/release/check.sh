@@ -2,7 +2,7 @@
 # Checks this folder without compiling. It uses the tools that client/python/check.sh has installed.
 set -euo pipefail
 cd "$(dirname "$0")"
-tools=../../target/python-tools
+tools=$(realpath ../../target/python-tools)
 "$tools/bin/ruff" format --check --quiet --no-cache .
 "$tools/bin/ruff" check --quiet --no-cache .
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy-release" .

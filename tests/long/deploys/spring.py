@@ -37,7 +37,7 @@ BILL, SEND = "billing.Billing.bill", "billing.Outbox.send"
 JAVA = str(Path(os.environ["JAVA_HOME"], "bin/java")) if "JAVA_HOME" in os.environ else "java"
 RUN_JAR = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar"]
 MAVEN = ["mvn", "--quiet", "--batch-mode", "-DskipTests"]
-BOOTS = ["3.5.16", "4.2.0"]
+BOOTS = ["3.5.16", "4.2.1"]
 TABLES = """
     create table shedlock (name varchar(64) primary key, lock_until timestamp, locked_at timestamp, locked_by text);
     create table invoices (period bigint, thread text);
@@ -64,7 +64,7 @@ def copy_source(name: str, folder: Path, boot: str) -> Path:
     shutil.copytree(SOURCES / name, source)
     pom = source / "pom.xml"
     if boot.startswith("4"):
-        pom.write_text(pom.read_text().replace("6.10.0", "7.2.1"))
+        pom.write_text(pom.read_text().replace("6.10.0", "7.12.0"))
     pom.write_text(re.sub(r"(starter-parent</artifactId>\s*<version>)[^<]*", rf"\g<1>{boot}", pom.read_text()))
     return source
 
@@ -214,7 +214,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--boot", nargs="+", default=BOOTS, help="versions of Spring Boot; the move takes the first")
     parser.add_argument("--only", choices=["move", "roles"], help="run one of the two trials")
-    parser.add_argument("--virtual", action="store_true", help="use virtual threads, which need JDK 21")
+    parser.add_argument("--virtual", action="store_true", help="use virtual threads")
     parser.add_argument("--installed", action="store_true", help="take the installed starter, not the last commit")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)

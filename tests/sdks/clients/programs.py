@@ -31,16 +31,15 @@ def services() -> dict[str, list[str]]:
 
 @cache
 def go() -> str:
-    tools = subprocess.check_output([ROOT / "client/go/install.sh"], text=True).strip()
     program = f"{ROOT}/target/ask-go"
-    subprocess.run([f"{tools}/go", "build", "-o", program, "./ask"], cwd=ROOT / "client/go/dev", check=True)
+    subprocess.run(["go", "build", "-o", program, "./ask"], cwd=ROOT / "client/go/dev", check=True)
     return program
 
 
 @cache
 def java() -> list[str]:
     target = ROOT / "client/java/sdk/target"
-    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
     goals = ["test-compile", f"{plugin}:build-classpath", f"-Dmdep.outputFile={target}/jars"]
     subprocess.run(["mvn", "--quiet", "--batch-mode", *goals], cwd=target.parent, check=True)
     classes = f"{target}/classes:{target}/test-classes:{(target / 'jars').read_text()}"
