@@ -364,7 +364,7 @@ fn refuse_framing(name: &str, value: &str, body_bytes: usize) -> Result<(), Http
 
 pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), HttpError> {
     let bad = || HttpError::Header { name: name.to_owned() };
-    let mut value = HeaderValue::from_str(value).map_err(|_| bad())?;
+    let mut value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| bad())?;
     // The value may be a secret, and libraries log headers at the level `trace`.
     value.set_sensitive(true);
     headers.insert(name.parse::<HeaderName>().map_err(|_| bad())?, value);

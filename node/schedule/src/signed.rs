@@ -162,6 +162,11 @@ mod tests {
     }
 
     #[test]
+    fn the_value_of_a_header_may_have_any_letter() {
+        assert!(SignedTarget::read(payload(r#""headers": {"X-Site": "Zürich"}"#).as_bytes()).is_ok());
+    }
+
+    #[test]
     fn it_is_described_and_warned_of_like_a_plain_request() {
         let more = r#""headers": {"Authorization": "x"}, "secret_headers": {"X-Gate": "gate"}, "body": "ü""#;
         let signed = SignedTarget::read(payload(more).as_bytes()).unwrap();

@@ -223,7 +223,9 @@ pub(crate) fn check_http(prefix: &str, target: &pb::HttpTarget, found: &mut Viol
         found.add(field("method"), "is not a method: write GET, POST, PUT, …, or leave it empty for POST");
     }
     for (name, value) in &target.headers {
-        if name.parse::<http::HeaderName>().is_err() || value.parse::<http::HeaderValue>().is_err() {
+        if name.parse::<http::HeaderName>().is_err()
+            || http::HeaderValue::from_bytes(value.as_bytes()).is_err()
+        {
             found.add(
                 field("headers"),
                 format_args!("`{name:.80}` has a name or a value that HTTP does not allow"),

@@ -91,7 +91,7 @@ fn collector<'a>(
 
 fn header(pair: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = pair.split_once('=')?;
-    let mut value = HeaderValue::from_str(&decoded(value.trim())?).ok()?;
+    let mut value = HeaderValue::from_bytes(decoded(value.trim())?.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some((name.trim().parse().ok()?, value))
 }

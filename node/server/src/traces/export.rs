@@ -257,7 +257,7 @@ fn read_headers(text: &str) -> Result<HeaderMap, usize> {
         }
         let (name, value) = line.split_once(':').ok_or(number)?;
         let name: HeaderName = name.trim().parse().map_err(|_| number)?;
-        let mut value = HeaderValue::from_str(value.trim()).map_err(|_| number)?;
+        let mut value = HeaderValue::from_bytes(value.trim().as_bytes()).map_err(|_| number)?;
         value.set_sensitive(true);
         headers.append(name, value);
     }
