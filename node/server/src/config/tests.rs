@@ -148,8 +148,8 @@ fn values_of_the_wrong_kind_are_refused_with_key_and_place() {
     let refused = refusal("", &[], &[("dispatch.keep_alive", "soon")]);
     assert!(refused.starts_with("`dispatch.keep_alive` (from flag): "), "{refused}");
     for (file, expected) in [
-        ("[node]\n[raft\n", "the configuration file FILE is not TOML: invalid table header"),
-        ("```toml\n", "the configuration file FILE is not TOML: invalid key at line 1, column 1"),
+        ("[node]\n[raft\n", "the configuration file FILE is not TOML: unclosed table"),
+        ("```toml\n", "the configuration file FILE is not TOML: key with no value, expected `=` at line 1, column 8"),
         (
             "[log]\nformat = \"JSON\"\n",
             "`log.format` (from file FILE): `JSON` is unknown: write one of text, json",

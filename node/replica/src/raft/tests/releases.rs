@@ -18,6 +18,7 @@ use belfry_core::state::{Contents, Record};
 use belfry_core::{FEATURE_LEVEL, Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
+use prost::Message as _;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -159,7 +160,16 @@ fn blocks_of(snapshot: &Path) -> BTreeMap<BlockKey, Bytes> {
     let mut input = BufReader::new(File::open(snapshot).unwrap());
     input.read_exact(&mut [0; b"BELFBAK1".len()]).unwrap();
     read_frame(&mut input).unwrap();
-    BlockReader::read(input).unwrap().1.map(Result::unwrap).collect()
+    let blocks = BlockReader::read(input).unwrap().1.map(Result::unwrap);
+    blocks.map(|(key, block)| (key, uncompressed(block))).collect()
+}
+
+/// Versions of the compressor choose other matches, and each reads those of all.
+fn uncompressed(block: Bytes) -> Bytes {
+    match belfry_internal::Block::decode(block.clone()).unwrap().lz4 {
+        lz4 if lz4.is_empty() => block,
+        lz4 => lz4_flex::block::decompress_size_prepended(&lz4).unwrap().into(),
+    }
 }
 
 /// The state in the folder of a stopped node: its checkpoint, and the log after that.
