@@ -423,7 +423,7 @@ fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option
     }
 }
 
-/// Names the items that leave or rejoin a list which owes each period (EACH-9).
+/// Names the items that leave or rejoin a list which owes their gaps (EACH-9).
 pub fn changed_items(state: &State, key: &ScheduleKey, definition: &Definition) -> Vec<String> {
     let group = state.schedule_named(key).filter(|it| it.is_group() && state.owes_gaps(it));
     let Some((group, each)) = group.zip(definition.each.as_ref()) else { return Vec::new() };

@@ -1,6 +1,6 @@
 //! The time in which an item was off its list.
 //!
-//! - EACH-9: under `Owes::Each`, a name that returns to a list within [`RETIRED_FOR`] owes the periods in between. If a wrong list
+//! - EACH-9: unless the newest run is enough, a name that returns to a list within [`RETIRED_FOR`] owes the periods in between. If a wrong list
 //!   lacks `lyon` from Monday to Thursday, those days need a repair or a dismissal. An owned list catches up instead (OWNER-3).
 //!
 //! The group keeps its periods while a name may return. The timing of the return could not tell them: it may have changed, and that of
@@ -82,6 +82,7 @@ impl Step<'_> {
         windows.iter().for_each(|window| self.book(id, *window, PeriodKind::PossiblyDoneAndOwed));
         self.book_absences(id, &periods);
         let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
+        self.note_missed(id, &owed);
         self.owe_downstream(id, &owed);
     }
 
@@ -123,7 +124,8 @@ impl Step<'_> {
 impl State {
     /// Reports whether an item of a group that leaves and returns owes the time in between.
     pub fn owes_gaps(&self, group: &Schedule) -> bool {
-        group.definition.liveness.owes == Owes::Each
+        let owes = group.definition.liveness.owes;
+        (owes == Owes::Each || (owes == Owes::Unstated && !self.is_before_11()))
             && !group.definition.has_roster()
             && self.ownership(group).is_none()
             && !self.overlooks_gaps()
@@ -131,7 +133,8 @@ impl State {
 
     /// Reports whether an item has periods in its present pause, which a resume may still ask for.
     pub(super) fn may_make_up_pause(&self, item: &Schedule) -> bool {
-        item.pause.as_ref().is_some_and(|pause| pause.skipped > 0) && self.owes_gaps(item)
+        let owes_each = item.definition.liveness.owes == Owes::Each;
+        item.pause.as_ref().is_some_and(|pause| pause.skipped > 0) && owes_each && self.owes_gaps(item)
     }
 
     /// Reports whether a removed item knows more of its absence than its group does, while its name may return.

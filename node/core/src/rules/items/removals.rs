@@ -171,6 +171,7 @@ impl State {
                 self.periods_shown(item.id).spans(Window::ALL).any(|span| is_unfinished(span.kind))
                     || !self.undecided(item.id).is_empty()
                     || self.waits_for_resume(item.id)
+                    || self.is_needed_for_return(item)
             }
             Owes::Unstated | Owes::Latest => false,
         }

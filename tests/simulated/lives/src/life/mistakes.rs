@@ -31,14 +31,13 @@ impl Life {
         let Some(file) = self.files.get(act.schedule).filter(|file| self.minds_slips(file)) else {
             return Ok(());
         };
-        let (change, item) =
-            if file.contains_key("each") && file.contains_key("owes-each") && act.pick.is_multiple_of(2) {
-                (("each", "p".to_owned()), Some("q"))
-            } else if file.contains_key("every") {
-                (("every", "1000".to_owned()), None)
-            } else {
-                return Ok(());
-            };
+        let (change, item) = if file.contains_key("each") && act.pick.is_multiple_of(2) {
+            (("each", "p".to_owned()), Some("q"))
+        } else if file.contains_key("every") {
+            (("every", "1000".to_owned()), None)
+        } else {
+            return Ok(());
+        };
         let (at, level) = (self.clock(), self.state().feature_level());
         if self.mistakes().contains_key(act.schedule) {
             return Ok(());
