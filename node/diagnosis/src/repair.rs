@@ -361,7 +361,10 @@ fn hindrance(
                     clause.extend(doubted.last().map(|work| format!(": {}", work.sign)));
                     steps_for_doubts(schedule, &doubted, (first, last), warnings.of(state, schedule))
                 }
-                Omission::Restored => vec![steps::repair_restored(&names::short(name))],
+                Omission::Restored => {
+                    let name = names::short(name);
+                    vec![steps::repair_restored(&name), steps::record_restored_as_done(&name)]
+                }
                 Omission::Overtaken => Vec::new(),
                 Omission::Stale => vec![steps::repair_stale(name)],
                 Omission::Excused => vec![steps::make_up_excused(state, &schedule.key, (first, last))],

@@ -2,6 +2,8 @@
 //!
 //! - UNDECIDED-2: each step answers for one schedule, and none is the primary one. Only a person knows what a job does.
 
+use std::collections::BTreeMap;
+
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -15,12 +17,50 @@ use crate::words::{counted, time};
 /// The question, without its mark.
 pub(crate) const QUESTION: &str = "Does every run matter";
 
+/// The way in which a period has become undecided.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Fate {
+    Unfinished,
+    Doubted,
+    Restored,
+    Merged,
+    Cancelled,
+    Paused,
+}
+
+impl Fate {
+    fn of(schedule: &Schedule, periods: Window, kind: PeriodKind) -> Self {
+        match kind {
+            PeriodKind::Done => Self::Merged,
+            PeriodKind::Cancelled => Self::Cancelled,
+            PeriodKind::Paused => Self::Paused,
+            _ if schedule.coverage().is_some_and(|it| it.restored_in(periods).next().is_some()) => {
+                Self::Restored
+            }
+            _ if schedule.has_open_doubt(periods) => Self::Doubted,
+            _not_done => Self::Unfinished,
+        }
+    }
+
+    fn words(self) -> &'static str {
+        match self {
+            Self::Unfinished => "left unfinished before a later success",
+            Self::Doubted => "left in doubt before a later success",
+            Self::Restored => "left in doubt by the restore",
+            Self::Merged => "merged into a later run",
+            Self::Cancelled => "merged into a cancelled run, and never ran",
+            Self::Paused => "skipped in a pause",
+        }
+    }
+}
+
 /// The undecided periods of one schedule or item.
 #[derive(Clone, Debug)]
 pub(crate) struct Undecided {
     schedule: String,
-    /// Number of the periods that failed or were missed, that were merged, and that were paused.
-    counts: [u64; 3],
+    counts: BTreeMap<Fate, u64>,
+    /// Number of the periods that have had no attempt. A repair gives adjoining ones one run (REPAIR-4).
+    missed: u64,
     /// True if the details of older periods were given up.
     may_be_more: bool,
     pub(crate) first: UnixMillis,
@@ -39,17 +79,15 @@ impl Undecided {
             let is_folded = !periods.kind.has_periods();
             let sum = sum.get_or_insert_with(|| Self {
                 schedule: names::schedule_name(&schedule.key),
-                counts: [0; 3],
+                counts: BTreeMap::new(),
+                missed: 0,
                 may_be_more: false,
                 first: if is_folded { periods.start.next() } else { periods.first },
                 last: periods.end,
             });
-            let place = match kind {
-                PeriodKind::Done | PeriodKind::Cancelled => 1,
-                PeriodKind::Paused => 2,
-                _not_done => 0,
-            };
-            sum.counts[place] += u64::from(periods.count);
+            *sum.counts.entry(Fate::of(schedule, periods.window(), kind)).or_default() +=
+                u64::from(periods.count);
+            sum.missed += u64::from(if kind == PeriodKind::Missed { periods.count } else { 0 });
             sum.may_be_more |= is_folded;
             sum.last = periods.end;
         }
@@ -59,11 +97,10 @@ impl Undecided {
     /// The fate of the periods, as a clause: `since 02:00, 3 periods were merged into later runs`.
     pub(crate) fn clause(&self) -> String {
         let least = if self.may_be_more { "at least " } else { "" };
-        let fates =
-            ["left unfinished before a later success", "merged into a later run", "skipped in a pause"];
-        let all = self.counts.into_iter().zip(fates).filter(|(count, _)| *count > 0);
-        let all: Vec<_> = all
-            .map(|(count, fate)| format!("{least}{} {fate}", counted(count, "period was", "periods were")))
+        let all: Vec<_> = (self.counts.iter())
+            .map(|(fate, count)| {
+                format!("{least}{} {}", counted(*count, "period was", "periods were"), fate.words())
+            })
             .collect();
         format!("since {}, {}", time(self.first), all.join(", and "))
     }
@@ -89,11 +126,21 @@ impl Undecided {
             ),
             answer(Action::OweLatest, "latest", "If the newest run is enough, as for a backup, give them up"),
         ];
-        if self.counts[0] > 0 {
+        let has = |fate| self.counts.contains_key(&fate);
+        if has(Fate::Unfinished) || has(Fate::Doubted) {
             let command = steps::repair_within(&self.schedule, range, "").command;
-            all.push(steps::advice("Or run only those that were left unfinished", command));
+            let sharing = if self.missed > 1 {
+                " (missed ones share a run, and are then asked about as merged)"
+            } else {
+                ""
+            };
+            all.push(steps::advice(format!("Or run only those that were left unfinished{sharing}"), command));
         }
-        if self.counts[2] > 0 {
+        if has(Fate::Restored) {
+            let name = short(&self.schedule);
+            all.extend([steps::repair_restored(&name), steps::record_restored_as_done(&name)]);
+        }
+        if has(Fate::Paused) {
             all.push(steps::advice(
                 "Or run only those of the pause",
                 steps::backfill(&self.schedule, range, ""),
@@ -101,5 +148,34 @@ impl Undecided {
         }
         all.push(steps::dismiss(&self.schedule, range, "Or give up only these periods, and be asked again"));
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn repairs_of(fate: Fate, missed: u64) -> Vec<pb::Step> {
+        let undecided = Undecided {
+            schedule: "namespaces/default/schedules/pay".into(),
+            counts: [(fate, 3)].into(),
+            missed,
+            may_be_more: false,
+            first: UnixMillis(1000),
+            last: UnixMillis(3000),
+        };
+        undecided.steps().into_iter().filter(|step| step.command.starts_with("belfry repair")).collect()
+    }
+
+    #[test]
+    fn restored_periods_get_the_steps_of_a_restore_and_no_plain_repair() {
+        let [run, record] = &repairs_of(Fate::Restored, 0)[..] else { panic!("there are two steps") };
+        assert!(run.command.contains("--restored --from") && record.command.contains("--restored --done"));
+    }
+
+    #[test]
+    fn the_repair_says_that_missed_periods_share_a_run() {
+        assert!(repairs_of(Fate::Unfinished, 3)[0].text.contains("share a run"));
+        assert!(!repairs_of(Fate::Unfinished, 0)[0].text.contains("share a run"));
     }
 }

@@ -195,6 +195,18 @@ async fn undecided_2_merged_periods_keep_the_report_unclean_until_a_person_answe
 }
 
 #[belfry_limit::test(paused)]
+async fn the_question_says_that_the_periods_of_a_cancelled_run_never_ran() {
+    let mut desk = Desk::start(|_| {}).await;
+    pass(&desk.alone, 4 * MINUTE).await;
+    let name = desk.hand.take(1).await.remove(0).run;
+    let request = pb::CancelRunRequest { name, reason: "too late".into(), ..Default::default() };
+    desk.alone.runs().cancel_run(request).await.unwrap();
+    let question = desk.attention().await.concerns.remove(0);
+    assert!(question.text.ends_with("were merged into a cancelled run, and never ran"), "{question:?}");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_healed_failure_is_owed_nowhere_if_the_newest_run_is_enough() {
     let mut desk = Desk::start(owe_latest).await;
     let failed = desk.next_minute(false).await;
