@@ -25,7 +25,8 @@ async fn writes_that_were_acknowledged_survive_every_kill() {
     let clock = Instant::now();
     let patient = cluster.client().unwrap();
     let mut random = Random(7);
-    let (mut kills, mut reads) = (0, Vec::new());
+    let (mut kills, mut reads) = (Vec::new(), Vec::new());
+    let now = || u64::try_from(clock.elapsed().as_micros()).unwrap();
 
     let writes = Writes::start(clients, manner, clock);
     for round in 0..ROUNDS {
@@ -39,8 +40,9 @@ async fn writes_that_were_acknowledged_survive_every_kill() {
             _ => all.into_iter().filter(|id| *id != leader).collect(),
         };
         for id in &victims {
+            let began = now();
             cluster.kill_node(*id).await.unwrap();
-            kills += 1;
+            kills.push(began..now());
         }
         for id in &victims {
             cluster.start_node(*id).unwrap();
@@ -52,8 +54,8 @@ async fn writes_that_were_acknowledged_survive_every_kill() {
     reads.push(read_all(patient, manner, 3, clock).await);
     reads.into_iter().for_each(|read| record.extend(read));
 
-    println!("{kills} kills: {record}");
-    assert_eq!(history::check(&record.history), Vec::<String>::new());
+    println!("{} kills: {record}", kills.len());
+    assert_eq!(history::check_across(&record.history, &kills), Vec::<String>::new());
     let digests = cluster.settled_digests().await.unwrap();
     let distinct: std::collections::BTreeSet<_> = digests.values().collect();
     assert_eq!(distinct.len(), 1, "APPLY-1: replicas differ: {digests:?}");

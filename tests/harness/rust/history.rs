@@ -14,10 +14,12 @@
 //! - HIST-6: a request is sent again if its first answer got lost. The second answer shows the present
 //!   schedule, even if others have changed or deleted it. Such an operation counts as a write that may have
 //!   happened, and as a read. The check allows this for few answers only: the operation lasted long enough to
-//!   be sent twice, and the assumption explains a contradiction.
+//!   be sent twice, and the assumption explains a contradiction. An operation that was under way when a node was
+//!   killed is not counted among those few, because the kill has cut its answer off.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// An operation of a client. Values are unique over the history, so a value that is seen identifies its
 /// write.
@@ -167,15 +169,24 @@ const SENT_TWICE_US: u64 = 5_000;
 /// Checks a history and returns its contradictions. Without any the history is linearizable, as far as its
 /// answers tell.
 pub fn check(history: &[Operation]) -> Vec<String> {
+    check_across(history, &[])
+}
+
+/// Checks a history in which nodes were killed at some times.
+pub fn check_across(history: &[Operation], kills: &[Range<u64>]) -> Vec<String> {
+    let is_cut_off = |it: &Operation| kills.iter().any(|kill| it.began <= kill.end && kill.start <= it.ended);
     let writes = history.iter().filter(|operation| operation.is_write()).count();
     let mut history: Vec<_> = history.iter().map(Cow::Borrowed).collect();
     let mut found = Found::in_all(&history.iter().map(Cow::as_ref).collect::<Vec<_>>());
-    for _ in 0..1 + writes / ANSWERED_LATE_ONE_IN {
+    let mut spare = 1 + writes / ANSWERED_LATE_ONE_IN;
+    loop {
+        let may_explain = |it: &Operation| spare > 0 || is_cut_off(it);
         // Try the operations that a problem names first. They are nearly always enough, and a few of
         // thousands.
-        let explained =
-            explain(&history, &found, Found::names).or_else(|| explain(&history, &found, Found::concerns));
+        let explained = explain(&history, &found, |found, it| may_explain(it) && found.names(it))
+            .or_else(|| explain(&history, &found, |found, it| may_explain(it) && found.concerns(it)));
         let Some(Explained { late, unknown, read, left }) = explained else { break };
+        spare -= usize::from(!is_cut_off(&unknown));
         history[late] = Cow::Owned(unknown);
         history.extend(read.map(Cow::Owned));
         found = left;
@@ -630,6 +641,9 @@ mod tests {
         let (second, third) = (late(6_000, "d", 12, "e", 14), update((6_001, 6_002), "e", 13, 14));
         let history = [first, late(2, "b", 10, "c", 12), update((4, 5), "c", 11, 12), second, third];
         fails(&history, "HIST-1");
+        // A kill excuses only the operation that it has met.
+        assert_eq!(check_across(&history, &[7_000..7_100, 20_000..20_100]), Vec::<String>::new());
+        assert_ne!(check_across(&history, &[5_500..5_600, 20_000..20_100]), Vec::<String>::new());
     }
 
     #[test]
