@@ -16,7 +16,7 @@ from harness.python.cluster import ADMIN, Cluster, Node
 from harness.python.shop import Clusters, Shop, hour, manual
 from harness.python.times import PATIENCE, until
 
-RULE = r"belfry_core::.*::set_pause"
+RULE = r"<belfry_core::.*>::set_pause"
 # A function without arguments that panics.
 PANIC = r"alloc::raw_vec::capacity_overflow"
 # The numbers of ELF for two machines, and for a segment that is loaded.

@@ -149,7 +149,10 @@ fn values_of_the_wrong_kind_are_refused_with_key_and_place() {
     assert!(refused.starts_with("`dispatch.keep_alive` (from flag): "), "{refused}");
     for (file, expected) in [
         ("[node]\n[raft\n", "the configuration file FILE is not TOML: unclosed table"),
-        ("```toml\n", "the configuration file FILE is not TOML: key with no value, expected `=` at line 1, column 8"),
+        (
+            "```toml\n",
+            "the configuration file FILE is not TOML: key with no value, expected `=` at line 1, column 8",
+        ),
         (
             "[log]\nformat = \"JSON\"\n",
             "`log.format` (from file FILE): `JSON` is unknown: write one of text, json",

@@ -58,7 +58,8 @@ write_files() {
     echo "$token,admin,admin,system:masters" >"$state/pki/tokens.csv"
     openssl genrsa -out "$state/pki/accounts.key" 2048 2>/dev/null
     # One certificate serves the API server, the kubelet, and the calls from the one to the other.
-    openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=lab-ca -keyout "$state/pki/ca.key" -out "$state/pki/ca.crt" 2>/dev/null
+    openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=lab-ca -keyout "$state/pki/ca.key" -out "$state/pki/ca.crt" \
+        -addext keyUsage=critical,keyCertSign 2>/dev/null
     openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=lab -keyout "$state/pki/lab.key" -out "$state/pki/lab.crt" \
         -CA "$state/pki/ca.crt" -CAkey "$state/pki/ca.key" -addext basicConstraints=CA:FALSE \
         -addext "subjectAltName=IP:$address,IP:${services%.*}.1,DNS:kubernetes.default.svc,DNS:kubernetes.default.svc.cluster.local" 2>/dev/null

@@ -22,9 +22,9 @@ pub const STAGES: [(&str, &[&str]); 17] = [
     ("checkpoint", &["raft::checkpoint::", "Shared::cut"]),
     ("log: encode", &["CommandEncoder", "::encode_command"]),
     ("log: decode", &["CommandDecoder", "::decode_command"]),
-    ("state: fire", &["Step>::fire"]),
-    ("state: begin", &["Step>::begin"]),
-    ("state: complete", &["Step>::complete"]),
+    ("state: fire", &["Step::fire"]),
+    ("state: begin", &["Step::begin"]),
+    ("state: complete", &["Step::complete"]),
     ("state: create, and all else", &["state::State::apply"]),
     ("messages: encode and decode", &["tonic::codec::"]),
     ("leader: ticker", &["leader::ticker::"]),
@@ -45,5 +45,21 @@ pub type ByStage = [u64; STAGES.len()];
 
 /// The place in [`STAGES`] of the first stage that names a function.
 pub fn stage_of(function: &str) -> Option<usize> {
-    STAGES.iter().position(|(_, parts)| parts.iter().any(|part| function.contains(part)))
+    let path = path_of(function);
+    STAGES.iter().position(|(_, parts)| parts.iter().any(|part| path.contains(part)))
+}
+
+/// The name of a function without brackets and generic arguments, which may name other stages: `Map::fold` for `<Map<Step>>::fold`.
+fn path_of(function: &str) -> String {
+    let mut depth = -i32::from(function.starts_with('<'));
+    let mut path = String::new();
+    for letter in function.replace("->", "").chars() {
+        match letter {
+            '<' => depth += 1,
+            '>' => depth = (depth - 1).max(0),
+            _ if depth <= 0 => path.push(letter),
+            _ => {}
+        }
+    }
+    path
 }

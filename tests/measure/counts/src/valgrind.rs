@@ -84,7 +84,7 @@ fn call_graph(text: &str) -> anyhow::Result<BTreeMap<&str, Function<'_>>> {
         if let Some((key @ ("fn" | "cfn"), value)) = line.split_once('=') {
             let (id, name) = value.split_once(' ').unwrap_or((value, ""));
             functions.entry(id).or_insert_with(|| {
-                let name = rustc_demangle::demangle(name).to_string();
+                let name = format!("{:#}", rustc_demangle::demangle(name));
                 let is_allocator = ALLOCATOR.iter().any(|entry| name.contains(entry));
                 Function { stage: stage_of(&name), is_allocator, ..Function::default() }
             });

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use belfry_core::command::{Begin, Completion, Fire};
-use belfry_counts::stages::{ByStage, STAGES};
+use belfry_counts::stages::{ByStage, STAGES, stage_of};
 use belfry_counts::valgrind;
 use belfry_counts::work::Work;
 use belfry_sdk::pb;
@@ -133,6 +133,15 @@ fn=(4)
         named(valgrind::instructions(file).unwrap()),
         [("log: encode", 100), ("API: checks and answers", 25)]
     );
+}
+
+#[test]
+fn a_method_counts_for_its_type_and_not_for_its_generic_arguments() {
+    let file = "summary: 7
+fn=(1) _RNvMNtNtNtCsifAO037luC6_11belfry_core5rules6firing8instantsNtNtNtB6_5state4step4Step4fire
+0 7";
+    assert_eq!(named(valgrind::instructions(file).unwrap()), [("state: fire", 7)]);
+    assert_eq!(stage_of("<core::iter::Map<belfry_server::api::Page> as core::Iterator>::fold"), None);
 }
 
 #[test]
