@@ -158,7 +158,10 @@ new_root() {
 copy_program() {
     local library
     install -D "$2" "$1/$3"
-    for library in $(ldd "$2" 2>/dev/null | grep -o '/[^ ]*' || true); do install -D "$library" "$1/$library"; done
+    for library in $(ldd "$2" 2>/dev/null | grep -o '/[^ ]*' || true); do
+        # An image has no ld.so.cache, so the loader looks only in its usual folders.
+        if [[ $library = */ld-* ]]; then install -D "$library" "$1/$library"; else install -D -t "$1/usr/lib" "$library"; fi
+    done
 }
 image() {
     local root
