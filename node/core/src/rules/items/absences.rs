@@ -45,7 +45,14 @@ impl Step<'_> {
     /// Forgets the departed items of a group that has had another instant, unless their return would owe it.
     pub(super) fn age_departed(&mut self, id: ScheduleId, window: Window) {
         let group = &self.state.slots[&id].schedule;
-        let is_recent = |end: &UnixMillis| end.plus(RETIRED_FOR) >= window.start;
+        let (periods, is_former) = (group.rare().absences.clone(), self.state.is_before_11());
+        // A monthly item may have had its last instant weeks before it left, so the time counts from the first one that it missed.
+        let is_recent = |end: &UnixMillis| {
+            let first = periods.get(periods.partition_point(|it| it.end <= *end));
+            let missed = first.filter(|it| it.start <= *end && !is_former);
+            let missed = missed.and_then(|it| it.ending_in(Window::new(*end, it.end)));
+            missed.map_or(*end, |it| it.first).plus(RETIRED_FOR) >= window.start
+        };
         if !self.state.owes_gaps(group) || !group.rare().departed.values().any(is_recent) {
             self.forget_departed(id);
         } else if !group.rare().departed.values().all(is_recent) {
@@ -55,19 +62,31 @@ impl Step<'_> {
 
     /// Lets departed items owe the pause of a group, because its end has not given those periods up.
     pub(crate) fn owe_paused_absence(&mut self, id: ScheduleId, pause: Window) {
+        self.rebook_absences(id, pause, |kind| match kind {
+            PeriodKind::Paused => PeriodKind::Missed,
+            PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
+            other => other,
+        });
+    }
+
+    /// Puts the absence of departed items in doubt where another scheduler has had their group (THEIRS-1).
+    pub(super) fn doubt_absence(&mut self, id: ScheduleId, theirs: Window) {
+        self.rebook_absences(id, theirs, |kind| match kind {
+            PeriodKind::Paused => PeriodKind::PossiblyDone,
+            PeriodKind::Missed => PeriodKind::PossiblyDoneAndOwed,
+            other => other,
+        });
+    }
+
+    fn rebook_absences(&mut self, id: ScheduleId, window: Window, change: fn(PeriodKind) -> PeriodKind) {
         if self.state.slots[&id].schedule.rare().absences.is_empty() {
             return;
         }
         self.change_departed(id, |rare| {
-            let inside: Vec<_> = rare.absences.iter().filter_map(|it| it.ending_in(pause)).collect();
-            for periods in inside {
-                let kind = match periods.kind {
-                    PeriodKind::Paused => PeriodKind::Missed,
-                    PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
-                    _other => continue,
-                };
+            let inside: Vec<_> = rare.absences.iter().filter_map(|it| it.ending_in(window)).collect();
+            for periods in inside.into_iter().filter(|it| change(it.kind) != it.kind) {
                 replace_stretches(&mut rare.absences, periods.window(), |_| {
-                    vec![Stretch { kind, ..periods }]
+                    vec![Stretch { kind: change(periods.kind), ..periods }]
                 });
             }
         });

@@ -171,12 +171,17 @@ impl Step<'_> {
             }
             _other => None,
         };
+        let mut theirs = None;
         if let Action::ResumeSchedule { missed, since, .. } = &mut own {
+            theirs = pause.zip(*since).map(|(pause, since)| Window::of_range(pause.paused_at.next(), since));
             // EACH-2.
             (*missed, *since) = (if missed.makes_up() { ResumeMissed::Skip } else { *missed }, None);
         }
         let mut outcome = self.act_alone(own)?;
         made_up.into_iter().for_each(|pause| self.owe_paused_absence(group, pause));
+        if let Some(theirs) = theirs.filter(|_| !self.state.is_before_11()) {
+            self.doubt_absence(group, theirs);
+        }
         if let Outcome::Deleted { cancelled, .. } = &mut outcome {
             for id in items {
                 if let Outcome::Deleted { cancelled: more, .. } = self.delete_and_forget(id) {
