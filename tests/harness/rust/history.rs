@@ -15,7 +15,7 @@
 //!   schedule, even if others have changed or deleted it. Such an operation counts as a write that may have
 //!   happened, and as a read. The check allows this for few answers only: the operation lasted long enough to
 //!   be sent twice, and the assumption explains a contradiction. An operation that was under way when a node was
-//!   killed is not counted among those few, because the kill has cut its answer off.
+//!   killed is not counted among those few, if its answer still counts as a read. So the loss of its write is found.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,13 +180,13 @@ pub fn check_across(history: &[Operation], kills: &[Range<u64>]) -> Vec<String> 
     let mut found = Found::in_all(&history.iter().map(Cow::as_ref).collect::<Vec<_>>());
     let mut spare = 1 + writes / ANSWERED_LATE_ONE_IN;
     loop {
-        let may_explain = |it: &Operation| spare > 0 || is_cut_off(it);
+        let may_explain = |it: &Operation, has_read: bool| spare > 0 || (has_read && is_cut_off(it));
         // Try the operations that a problem names first. They are nearly always enough, and a few of
         // thousands.
-        let explained = explain(&history, &found, |found, it| may_explain(it) && found.names(it))
-            .or_else(|| explain(&history, &found, |found, it| may_explain(it) && found.concerns(it)));
+        let explained = explain(&history, &found, Found::names, may_explain)
+            .or_else(|| explain(&history, &found, Found::concerns, may_explain));
         let Some(Explained { late, unknown, read, left }) = explained else { break };
-        spare -= usize::from(!is_cut_off(&unknown));
+        spare -= usize::from(read.is_none() || !is_cut_off(&unknown));
         history[late] = Cow::Owned(unknown);
         history.extend(read.map(Cow::Owned));
         found = left;
@@ -207,11 +207,14 @@ fn explain(
     history: &[Cow<'_, Operation>],
     found: &Found,
     is_suspect: impl Fn(&Found, &Operation) -> bool,
+    may_explain: impl Fn(&Operation, bool) -> bool,
 ) -> Option<Explained> {
     let (mut best, mut problems) = (None, found.len());
     let is_suspect = |operation: &Operation| operation.may_be_late() && is_suspect(found, operation);
     for late in (0..history.len()).filter(|index| is_suspect(&history[*index])) {
-        for read in apart(history, late) {
+        for read in
+            apart(history, late).into_iter().filter(|read| may_explain(&history[late], read.is_some()))
+        {
             let unknown = Operation { outcome: Outcome::Unknown, ..history[late].as_ref().clone() };
             let mut operations: Vec<_> = history.iter().map(Cow::as_ref).collect();
             operations[late] = &unknown;
@@ -644,6 +647,21 @@ mod tests {
         // A kill excuses only the operation that it has met.
         assert_eq!(check_across(&history, &[7_000..7_100, 20_000..20_100]), Vec::<String>::new());
         assert_ne!(check_across(&history, &[5_500..5_600, 20_000..20_100]), Vec::<String>::new());
+    }
+
+    #[test]
+    fn hist_6_a_kill_excuses_no_lost_write() {
+        // Both writes are acknowledged during a kill, and gone after it.
+        let history = [
+            create((0, 1), "z", 5, "t"),
+            delete((2, 3), 5, Outcome::Deleted),
+            create((4, 5), "a", 10, "u"),
+            late(10, "b", 10, "b", 11),
+            get((6_000, 6_001), "a", 10),
+            late(7_000, "c", 10, "c", 12),
+            get((13_000, 13_001), "a", 10),
+        ];
+        assert_ne!(check_across(&history, &[100..200, 7_100..7_200]), Vec::<String>::new());
     }
 
     #[test]
