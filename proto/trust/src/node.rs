@@ -224,6 +224,8 @@ impl Chain {
         let names = names.filter_map(|name| CertificateParams::new([name]).ok()?.subject_alt_names.pop());
         let mut parameters = parameters("a node of Belfry");
         parameters.subject_alt_names = names.collect();
+        // Strict clients, such as Python's, refuse a certificate without it.
+        parameters.use_authority_key_identifier_extension = true;
         let certificate = parameters.signed_by(&own, &issuer).expect("the parameters are complete");
         let own = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(own.serialize_der()));
         let own = provider().key_provider.load_private_key(own).expect("the key was just made");
