@@ -30,6 +30,7 @@ async fn items_are_summed_up_listed_and_changed() {
     site.press("Change").await;
     site.write("each.items", "a, c").await;
     site.press("Save").await;
+    site.press("Save anyway").await;
     site.see_in(".settings", "2 items").await;
     site.has_no_complaints().await;
 }
