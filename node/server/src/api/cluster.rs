@@ -77,21 +77,19 @@ impl ClusterService for Api {
     ) -> Result<Response<pb::DrainExecutorResponse>, Status> {
         let caller = Caller::of(&request);
         let pb::DrainExecutorRequest { executor_id: executor, validate_only } = request.into_inner();
-        let is_listed = self.0.leader.executors().iter().any(|one| one.executor_id == executor);
-        let id: String = executor.escape_debug().take(self.name_max()).collect();
-        let record = || self.record(&caller, "DrainExecutor", format!("executors/{id}"));
-        if is_listed && !validate_only {
-            record().await;
+        let missing = || ApiError::ExecutorNotFound { executor: executor.chars().take(80).collect() }.into();
+        self.0.leader.update_executors().await;
+        if !self.0.leader.executors().iter().any(|one| one.executor_id == executor) {
+            return Err(missing());
         }
-        let is_there = if validate_only { is_listed } else { self.0.leader.drain_executor(&executor).await };
-        if is_there && !is_listed {
-            // The list of executors follows a new connection only a moment later.
-            record().await;
+        if !validate_only {
+            let id: String = executor.escape_debug().take(self.name_max()).collect();
+            self.record(&caller, "DrainExecutor", format!("executors/{id}")).await;
+            if !self.0.leader.drain_executor(&executor).await {
+                return Err(missing());
+            }
         }
-        if is_there {
-            return Ok(Response::new(pb::DrainExecutorResponse {}));
-        }
-        Err(ApiError::ExecutorNotFound { executor: executor.chars().take(80).collect() }.into())
+        Ok(Response::new(pb::DrainExecutorResponse {}))
     }
 
     async fn list_members(
@@ -289,6 +287,7 @@ impl Api {
         if self.0.leader.begun().await.is_none() {
             return Err(not_leader(&self.0.replica));
         }
+        self.0.leader.update_executors().await;
         let mut listed = self.executors_for(caller);
         for executors in [&mut listed.executors, &mut listed.refused] {
             executors.retain(|executor| pool.is_empty() || executor.pool == *pool);

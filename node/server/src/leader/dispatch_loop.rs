@@ -56,6 +56,8 @@ pub(super) enum Event {
     Completed,
     /// An operator wants an executor to take no more runs. The answer is false if it is not connected.
     DrainAsked { executor: String, answer: oneshot::Sender<bool> },
+    /// A caller is about to read the list of executors. The answer comes once that list has all sessions.
+    ListAsked { answer: oneshot::Sender<()> },
     /// A caller asks why a run waits. The answer is `None` if it does not wait here.
     WhyAsked { run: RunId, answer: oneshot::Sender<Option<WaitExplanation>> },
 }
@@ -66,6 +68,10 @@ struct DispatchLoop {
     outboxes: BTreeMap<SessionId, Outbox>,
     /// The latest session of each executor.
     sessions: BTreeMap<ArcStr, SessionId>,
+    /// The status of the executors, for the API.
+    report: Arc<Mutex<pb::ListExecutorsResponse>>,
+    /// True if a session has begun or ended since that report.
+    is_report_stale: bool,
     needs: Needs,
     reconcile: Reconcile,
     frozen: Frozen,
@@ -86,6 +92,8 @@ pub(super) async fn run(
         dispatch: Dispatch::new(catch_up),
         outboxes: BTreeMap::new(),
         sessions: BTreeMap::new(),
+        report,
+        is_report_stale: false,
         needs: Needs::default(),
         reconcile,
         frozen: Frozen::default(),
@@ -122,7 +130,7 @@ pub(super) async fn run(
                 dispatching.thaw();
                 dispatching.forget_dead();
                 dispatching.review_ready();
-                dispatching.report(&report);
+                dispatching.report();
             }
         }
         dispatching.send_grants();
@@ -151,6 +159,7 @@ impl DispatchLoop {
                 self.sessions.insert(id.clone(), session);
                 self.dispatch.join(session, *executor);
                 self.outboxes.insert(session, outbox);
+                self.is_report_stale = true;
                 // Cancels sent on the former stream may be lost: send them again.
                 let runs: Vec<_> =
                     self.shared.replica.read(|state| state.cancelling().iter().copied().collect());
@@ -159,6 +168,12 @@ impl DispatchLoop {
             Event::DrainAsked { executor, answer } => {
                 // The caller may have gone away.
                 let _ = answer.send(self.ask_to_drain(&executor));
+            }
+            Event::ListAsked { answer } => {
+                if self.is_report_stale {
+                    self.report();
+                }
+                let _ = answer.send(());
             }
             Event::WhyAsked { run, answer } => {
                 let _ = answer.send(self.why_waiting(run));
@@ -185,6 +200,7 @@ impl DispatchLoop {
     }
 
     fn leave(&mut self, session: SessionId) {
+        self.is_report_stale = true;
         if let Some(executor) = self.dispatch.leave(session)
             && self.sessions.get(&executor) == Some(&session)
         {
@@ -407,7 +423,8 @@ impl DispatchLoop {
         }
     }
 
-    fn report(&self, report: &Mutex<pb::ListExecutorsResponse>) {
+    fn report(&mut self) {
+        self.is_report_stale = false;
         let (running, waiting) = self.shared.replica.read(|state| {
             let executors = self.dispatch.executors();
             let running = executors.map(|(_, executor)| state.leases().count_of(&executor.executor_id));
@@ -441,7 +458,7 @@ impl DispatchLoop {
         let mut refused =
             self.shared.refused.list(self.shared.clock.now(), |pool| self.dispatch.is_in_use(pool));
         refused.extend(self.shared.marks.visitors.list());
-        *report.lock().unwrap_or_else(PoisonError::into_inner) =
+        *self.report.lock().unwrap_or_else(PoisonError::into_inner) =
             pb::ListExecutorsResponse { executors: status, refused };
     }
 }

@@ -422,7 +422,18 @@ impl Leader {
             state.schedule_named(key).filter(|it| it.is_group() && it.definition.has_roster()).map(|it| it.id)
         });
         if let Some((group, reign)) = group.and_then(|group| Some((group, self.current()?))) {
+            self.update_executors().await;
             rosters::update(&reign.shared, group, &self.executors(), false).await;
+        }
+    }
+
+    /// Waits until the [list of executors](Self::all_executors) has each session that has begun, and none that has ended.
+    pub(crate) async fn update_executors(&self) {
+        let Some(reign) = self.current() else { return };
+        let (answer, answered) = oneshot::channel();
+        if reign.events.send(dispatch_loop::Event::ListAsked { answer }).await.is_ok() {
+            // The reign may end meanwhile.
+            let _ = answered.await;
         }
     }
 
@@ -482,7 +493,7 @@ impl Leader {
         self.all_executors().executors
     }
 
-    /// The connected and the refused executors. Empty if this node does not lead.
+    /// The connected and the refused executors, as of a quarter of a second ago at most. Empty if this node does not lead.
     pub(crate) fn all_executors(&self) -> pb::ListExecutorsResponse {
         self.current()
             .map(|reign| reign.executors.lock().unwrap_or_else(PoisonError::into_inner).clone())

@@ -151,7 +151,7 @@ async fn ended_runs_are_counted_by_namespace_and_timed_by_pool() {
 }
 
 #[belfry_limit::test(paused)]
-async fn executors_are_listed_by_pool_and_in_order() {
+async fn executors_are_listed_at_once_by_pool_and_in_order() {
     let alone = Alone::start().await;
     let listed = async |pool: &str| {
         let request = pb::ListExecutorsRequest { pool: pool.into() };
@@ -161,10 +161,6 @@ async fn executors_are_listed_by_pool_and_in_order() {
     assert_eq!(listed("").await.unwrap(), [""; 0]);
     let _later = Hand::dial_over(alone.channel.clone(), "b", "bill", 1).await;
     let _first = Hand::dial_over(alone.channel.clone(), "a", "bill", 1).await;
-    // The leader notes its executors some times a second.
-    while listed("").await.unwrap().len() < 2 {
-        rest().await;
-    }
     assert_eq!(listed("default").await.unwrap(), ["a", "b"]);
     assert_eq!(listed("web").await.unwrap(), [""; 0]);
     assert_eq!(fields(&listed("pools/web").await.unwrap_err()), ["pool"]);
