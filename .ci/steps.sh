@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Declares steps, runs them, and ends with their times and with everything that was left out.
+# Declares steps, runs them, and ends with the last output of those that failed, the times, and everything that was left out.
 #
 #   always NAME COMMAND         a step of each gate
 #   part NAME COMMAND FILES     a step of the gate if its declaration or its FILES, a list of git's pathspecs, have changed
@@ -18,6 +18,7 @@ if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
 # The limit ends a step that hangs. One at the lowest priority may wait for a processor until all suites have ended.
 limit=80m
 preparation_limit=80m
+failure_lines=60
 steps=() groups=() lanes=() planned=()
 declare -A kind_of command_of files_of needs_of steps_of reason_of
 
@@ -79,7 +80,8 @@ execute() {
     if [ "${kind_of[$name]}" = preparation ]; then local limit=$preparation_limit; fi
     printf '\n== %s: %s\n' "$name" "${command_of[$name]}"
     # In a subshell, or the CPU of a lane that ends meanwhile would count.
-    (time limited "${command_of[$name]}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
+    # No pipeline, which would wait for each process that a step has left behind.
+    (time limited "${command_of[$name]}" 2>&1) > >(tee --ignore-interrupts "$work/$name.out") 2>"$work/$name.cpu" || result=FAILED
     read -r user system <"$work/$name.cpu"
     printf '%-20s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
 }
@@ -116,6 +118,10 @@ finish() {
     for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null || true; done
     lanes=()
     join_lanes
+    # A log that is cut to its end must still show the cause.
+    awk '$NF == "FAILED" { print $1 }' "$work/ran" | while read -r name; do
+        printf '\n== the end of %s\n%s\n' "$name" "$(tail --lines "$failure_lines" "$work/$name.out")"
+    done
     printf '\n== times\n%s\n' "$(cat "$work/ran")"
     awk -v seconds="$SECONDS" '{ cpu += $4 } END { printf "%-20s %5d s %5d s of CPU\n", "in all", seconds, cpu }' "$work/ran"
     printf '\n== left out\n'
