@@ -234,7 +234,7 @@ fn sign_between(state: &State, schedule: &Schedule, first: UnixMillis, last: Uni
 }
 
 fn open_repair_name(state: &State, schedule: &Schedule) -> Option<String> {
-    let part = state.backfill(state.open_repair(schedule.id)?)?;
+    let part = state.part_with_row(schedule.id).or_else(|| state.open_parts(schedule.id).next())?;
     Some(names::repair_name(&schedule.key.namespace, part.created.at))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belfry_core::backfill::BackfillState;
+use belfry_core::backfill::{Backfill, BackfillState};
 use belfry_core::chain::Obstacle;
 use belfry_core::repair::{Part, PartState};
 use belfry_core::run::RunState;
@@ -233,7 +233,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
                 words::fact::sentence(&facts::paused(pause)),
                 vec![steps::resume(&items::paused_with(state, key))],
             ),
-            None => ("It waits for the run that handles its failure.".to_owned(), Vec::new()),
+            None => wait_in_queue(state, part),
         },
         (BackfillState::Running | BackfillState::Completed { .. }, _) => Default::default(),
     };
@@ -252,6 +252,22 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
         run: if state == Status::Completed { String::new() } else { run.unwrap_or_default() },
         text,
         steps,
+    }
+}
+
+/// The reason why a part has no row, although neither it nor its schedule is paused.
+fn wait_in_queue(state: &State, part: &Part<'_>) -> (String, Vec<pb::Step>) {
+    let (schedule, key) = (part.schedule.id, &part.schedule.key);
+    let name = |other: &Backfill| names::short(&names::repair_name(&key.namespace, other.created.at));
+    match (state.paused_repair(schedule), state.part_with_row(schedule)) {
+        (Some(paused), _) => (
+            format!("It waits for the repair {}, which is paused.", name(paused)),
+            vec![steps::resume_repair(key, paused.id)],
+        ),
+        (None, Some(ahead)) => {
+            (format!("It waits for the repair {}, whose turn it is.", name(ahead)), Vec::new())
+        }
+        (None, None) => ("It waits for the run that handles its failure.".to_owned(), Vec::new()),
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct StaleRuns {
 
 impl StaleRuns {
     pub(crate) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
-        let planned = state.repair_ahead(schedule.id).map_or(&[][..], |ahead| &ahead.stale);
+        let planned: Vec<_> = state.repairs_ahead(schedule.id).flat_map(|ahead| &ahead.stale).collect();
         let is_planned = |window: &Window| planned.iter().any(|it| it.has(window.end));
         let windows: Vec<Window> = state.stale_left(schedule.id).filter(|it| !is_planned(it)).collect();
         let unbroken = windows.chunk_by(|older, newer| older.end == newer.start).next()?;

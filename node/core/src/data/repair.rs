@@ -19,7 +19,7 @@
 use std::collections::BTreeMap;
 
 use crate::data::chain::When;
-use crate::data::coverage::Window;
+use crate::data::coverage::{Window, cut_out};
 use crate::data::definition::{Definition, MisfirePolicy, OverlapPolicy, Owes, Policies, WindowPolicy};
 use crate::data::ids::{Generation, RunId, ScheduleId};
 use crate::data::run::{Resolution, Run};
@@ -134,6 +134,20 @@ impl Windows {
     /// The windows of both kinds.
     pub fn all(&self) -> impl Iterator<Item = Window> + Clone {
         self.owed.iter().chain(&self.stale).copied()
+    }
+
+    /// Appends other windows. The caller puts the lists into order.
+    pub(crate) fn add(&mut self, other: Windows) {
+        self.owed.extend(other.owed);
+        self.stale.extend(other.stale);
+        self.renewed.extend(other.renewed);
+    }
+
+    /// Leaves out the time that another repair runs.
+    pub(crate) fn remove(&mut self, other: &Windows) {
+        self.owed = joined(self.owed.drain(..));
+        other.owed.iter().for_each(|window| cut_out(&mut self.owed, *window));
+        self.stale.retain(|window| !touches(&other.stale, *window));
     }
 }
 

@@ -392,7 +392,7 @@ impl<'a> Choice<'a> {
                 let rows =
                     state.row_index().entries(id, (self.oldest_moment(schedule, now), Series::Timing)..);
                 // A repair has one row for each period, even if a trigger has taken that row back.
-                let is_repaired = state.open_repair(id).is_some();
+                let is_repaired = state.is_under_repair(id);
                 // A trigger takes a waiting row back if an older instant was merged into it.
                 let owes_each = self.will_owe_each || schedule.definition.liveness.owes == Owes::Each;
                 let read = rows.filter(|((_, series), run)| {
@@ -413,7 +413,7 @@ impl<'a> Choice<'a> {
         let mut moments = vec![now];
         let open = state.open_backfill(schedule.id).and_then(|id| state.backfill(id));
         let named = self.named.get(&schedule.id).and_then(|named| named.first().copied());
-        let repaired = state.open_repair(schedule.id).and_then(|id| Some(state.backfill(id)?.from_at));
+        let repaired = state.open_parts(schedule.id).map(|part| part.from_at);
         for at in named.into_iter().chain(repaired).chain(open.map(|backfill| backfill.cursor)) {
             // The period of a nominal time begins before it.
             let not_done = schedule

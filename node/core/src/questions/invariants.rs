@@ -206,15 +206,23 @@ impl State {
             let is_stuck = if backfill.repair.is_some() {
                 let declared = &self.slots[schedule].schedule;
                 let may_wait = declared.pause.is_some()
+                    || self.part_with_row(*schedule).is_some()
+                    || self.paused_repair(*schedule).is_some()
                     || self.undoing(*schedule, crate::data::coverage::Window::ALL).is_some()
                     || self.chores().count_in(&declared.key.namespace) > 0;
                 (wants && !may_wait)
-                    || backfill.state.has_ended() == (self.open_repair(*schedule) == Some(*id))
+                    || backfill.state.has_ended() == self.open_parts(*schedule).any(|part| part.id == *id)
             } else {
                 wants != self.advancing().any(|it| it.id == *id)
             };
             if is_stuck {
                 say("DUE-1", format!("backfill {id} is {:?} and does not go on", backfill.state));
+            }
+            let own =
+                || backfill.repair.iter().filter(|_| !backfill.state.has_ended()).flat_map(|it| &it.owed);
+            let mut others = self.open_parts(*schedule).filter(|it| it.id != *id).flat_map(|it| &it.repair);
+            if others.any(|other| own().any(|window| crate::data::repair::touches(&other.owed, *window))) {
+                say("REPAIR-7", format!("backfill {id} has the time of another repair"));
             }
         }
     }

@@ -38,7 +38,7 @@ pub(super) fn is_about_runs(incident: &Incident) -> bool {
 /// whether the work is done.
 pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
     let is_under_way = |run: &Run| match state.state_of_window(run) {
-        Some(kind) if kind.is_failed_or_missed() => state.repair_ahead(run.schedule).is_some(),
+        Some(kind) if kind.is_failed_or_missed() => state.repairs_ahead(run.schedule).next().is_some(),
         kind => kind == Some(PeriodKind::Open),
     };
     unpack(&incident.runs).filter_map(|id| state.run(RunId(id))).any(is_under_way)

@@ -27,9 +27,12 @@ pub(crate) struct StoppedRepair {
 }
 
 impl StoppedRepair {
-    /// The newest repair of a schedule, if it has ended early.
+    /// The repair of a schedule that has ended last, if that was early and no other is open.
     pub(crate) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
-        let newest = state.backfills_of(schedule.id).filter(|it| it.repair.is_some()).last()?;
+        let parts = state.backfills_of(schedule.id).filter(|it| it.repair.is_some());
+        // One failure stops all repairs of a schedule, and only its own has the error.
+        let newest = parts
+            .max_by_key(|it| (!it.state.has_ended(), it.state.ended_at(), it.counts.unsuccessful > 0))?;
         let BackfillState::Cancelled(stop) = &newest.state else { return None };
         let last = state.run_at(schedule.id, newest.cursor, Series::Backfill(newest.id));
         let has_failed = |ending| matches!(ending, Ending::Failed(_) | Ending::TimedOut);

@@ -95,6 +95,6 @@ impl State {
     pub fn open_repairs(&self) -> BTreeSet<(UnixMillis, &str)> {
         let key =
             |part: &Backfill| Some((part.created.at, self.schedule(part.schedule)?.key.namespace.as_str()));
-        self.open_repair_parts().filter_map(key).collect()
+        self.all_open_parts().filter_map(key).collect()
     }
 }

@@ -222,7 +222,7 @@ impl Planner {
             schedule: schedule.id,
             generation: schedule.generation,
             // An earlier repair goes on with its work while a person reads this plan.
-            is_exact: state.open_repair(schedule.id).is_none() && !state.is_before_11(),
+            is_exact: !state.is_under_repair(schedule.id) && !state.is_before_11(),
             ..Target::default()
         };
         let mut entry = Entry { target, ..Entry::default() };
@@ -615,8 +615,10 @@ impl Look<'_> {
     }
 
     fn add_pause(&self, entry: &mut Entry) {
-        entry.is_under_way = self.state.open_repair(self.schedule.id).is_some();
-        entry.hindrances.extend(self.state.paused_repair(self.schedule.id).map(Hindrance::PausedRepair));
+        entry.is_under_way = self.state.is_under_repair(self.schedule.id);
+        entry
+            .hindrances
+            .extend(self.state.paused_repair(self.schedule.id).map(|it| Hindrance::PausedRepair(it.id)));
         let Some(pause) = &self.schedule.pause else { return };
         let mut waiting = self.state.active_runs(self.schedule.id);
         let has_work = entry.target.windows.all().next().is_some()
@@ -700,10 +702,10 @@ impl Look<'_> {
             .filter(|run| self.request.verdicts.contains_key(&run.id));
         let mut owed = entry.target.windows.owed.clone();
         owed.extend(open.chain(settled).map(Run::window));
-        owed.extend(self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed));
+        owed.extend(self.state.repairs_ahead(self.schedule.id).flat_map(|ahead| &ahead.owed));
         let mut late = entry.target.windows.stale.clone();
         let repairs = self.state.active_runs(self.schedule.id).filter(|run| self.state.is_repair(run));
-        let ahead = self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed);
+        let ahead = self.state.repairs_ahead(self.schedule.id).flat_map(|ahead| &ahead.owed);
         late.extend(joined(ahead.chain(&entry.target.windows.owed).copied().chain(repairs.map(Run::window))));
         let late = late.into_iter().map(|window| (window, Passed::Late));
         joined(owed).into_iter().map(|window| (window, Passed::Owed)).chain(late).collect()

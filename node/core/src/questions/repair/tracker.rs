@@ -107,7 +107,7 @@ impl Tracker {
             !is_blocked && open.iter().any(|run| state.can_go_on(run) || waits_briefly(state, run));
         // A repair without a row waits for the handler of its failure.
         self.progress.goes_on |=
-            open.is_empty() && schedule.pause.is_none() && state.repair_ahead(schedule.id).is_some();
+            open.is_empty() && schedule.pause.is_none() && state.repairs_ahead(schedule.id).next().is_some();
         // A chore may still release a run, or mark one as stale.
         self.progress.goes_on |=
             schedule.definition.chain.is_some() && state.chores().count_in(&schedule.key.namespace) > 0;

@@ -43,7 +43,7 @@ impl Step<'_> {
         };
         let freed = state.handled_by(handler).filter(|upstream| !is_still_held(upstream));
         let all = freed.flat_map(|upstream| state.with_items(upstream)).map(|it| it.id);
-        for id in all.filter(|id| state.open_repair(*id).is_some()).collect::<Vec<_>>() {
+        for id in all.filter(|id| state.is_under_repair(*id)).collect::<Vec<_>>() {
             self.cause(id, Duty::JUDGE);
         }
     }

@@ -208,7 +208,8 @@ impl State {
     pub(crate) fn is_at_rest(&self, schedule: &Schedule) -> bool {
         let id = schedule.id;
         !self.slots[&id].is_active()
-            && self.open_backfill(id).or(self.open_repair(id)).is_none()
+            && self.open_backfill(id).is_none()
+            && !self.is_under_repair(id)
             && self.failed_trigger(schedule).is_none()
             && self.unknown_run_ids(id).next().is_none()
             && (!self.has_owed_time(id) || self.periods(id).owed().pressing.is_none())

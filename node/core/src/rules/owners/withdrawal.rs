@@ -72,8 +72,8 @@ impl Step<'_> {
 
     /// Stops the repair by which an earlier return runs withdrawn periods. Excuses and gives those that it has not begun.
     fn end_late_runs(&mut self, id: ScheduleId) -> Vec<Window> {
-        let repair = self.state.open_repair(id).and_then(|repair| self.state.backfill(repair));
-        let Some(repair) = repair.filter(|it| it.created.actor == BELFRY) else { return Vec::new() };
+        let repair = self.state.open_parts(id).find(|it| it.created.actor == BELFRY);
+        let Some(repair) = repair else { return Vec::new() };
         let is_its = |run: &&Run| is_due(run) && run.trigger == Trigger::Backfill(repair.id);
         let rows: Vec<_> =
             self.state.active_runs(id).filter(is_its).map(|run| (run.id, run.window())).collect();

@@ -258,11 +258,9 @@ impl Step<'_> {
         }
     }
 
-    /// Cancels the open backfill and the repair of a schedule that is deleted.
+    /// Cancels the open backfill and the repairs of a schedule that is deleted.
     pub(crate) fn cancel_backfills(&mut self, schedule: ScheduleId) {
-        if let Some(id) = self.state.open_repair(schedule) {
-            self.stop_repair(id, "its schedule was deleted");
-        }
+        self.stop_repairs(schedule, "its schedule was deleted");
         if let Some(id) = self.state.open_backfill(schedule) {
             let reason = "its schedule was deleted".into();
             let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
@@ -496,12 +494,7 @@ impl State {
         let Some(backfill) = self.backfill(id) else { return };
         if backfill.repair.is_some() {
             // A repair needs no instants.
-            let schedule = backfill.schedule;
-            if !backfill.state.has_ended() {
-                self.remedies.repairs.insert(schedule, id);
-            } else if self.open_repair(schedule) == Some(id) {
-                self.remedies.repairs.remove(&schedule);
-            }
+            self.index_part(backfill.schedule, id, !backfill.state.has_ended());
         } else if backfill.state == BackfillState::Running && !self.has_open_row(backfill.schedule, id) {
             self.remedies.advancing.insert(id);
         } else {

@@ -24,9 +24,9 @@ impl State {
         };
         let held: Vec<_> = self.active_runs(id).map(Run::window).collect();
         // A paused repair keeps its consent.
-        let ahead = self.open_repair(id).and_then(|repair| self.backfill(repair)?.repair.as_ref());
+        let ahead = self.open_parts(id).filter_map(|part| part.repair.as_ref());
         let mut unused = joined(coverage.agreed.keys().copied());
-        held.iter().chain(ahead.into_iter().flat_map(|it| &it.owed)).for_each(|it| cut_out(&mut unused, *it));
+        held.iter().chain(ahead.flat_map(|it| &it.owed)).for_each(|it| cut_out(&mut unused, *it));
         unused.extend(coverage.agreed.keys().filter(|it| it.is_empty() && !held.contains(it)));
         if !unused.is_empty() {
             self.change_coverage(id, |coverage| unused.iter().for_each(|it| coverage.withdraw_consent(*it)));

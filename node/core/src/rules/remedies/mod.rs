@@ -9,6 +9,7 @@ mod gate;
 mod keys;
 mod outstanding;
 mod plans;
+mod queue;
 mod repairs;
 mod repeats;
 
@@ -25,8 +26,8 @@ pub(crate) struct Remedies {
     backfills: BTreeSet<(ScheduleId, BackfillId)>,
     /// Backfills that want their next instant.
     advancing: BTreeSet<BackfillId>,
-    /// The backfills that are repairs, and not over.
-    repairs: BTreeMap<ScheduleId, BackfillId>,
+    /// The backfills that are repairs, and not over, in order.
+    repairs: BTreeMap<ScheduleId, Vec<BackfillId>>,
     /// All backfills that are repairs, by their start.
     started: BTreeSet<(UnixMillis, BackfillId)>,
 }

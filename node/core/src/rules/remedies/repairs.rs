@@ -1,26 +1,21 @@
-//! Carries out the plan of a repair, and makes its rows one after the other. The invariants are those of [`crate::repair`].
+//! Carries out the plan of a repair, whose time then waits in [the queue](super::queue) of each schedule. The invariants are those of [`crate::repair`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use crate::data::backfill::{
-    Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb,
-};
+use crate::data::backfill::{Backfill, BackfillState, BackfillVerb};
 use crate::data::chain::When;
-use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{Consent, PeriodKind, Periods, Stretch, Window, cut_out};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
-use crate::data::params::have_defaults;
-use crate::data::repair::{Mode, Plan, Target, WINDOWS_MAX, Windows, joined, touches};
-use crate::data::run::{Cancellation, Ending, Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
+use crate::data::repair::{Mode, Plan, Target, joined, touches};
+use crate::data::run::{Cancellation, Ending, Reason, Run, RunEvent, RunState, Trigger, Verdict};
 use crate::data::schedule::{BELFRY, Schedule};
 use crate::rules::attempts::failed_at;
 use crate::rules::chains::input_of;
 use crate::rules::firing::MANUAL_WAITING_MAX;
 use crate::rules::remedies::repeats::{Repeats, repeat};
-use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -109,7 +104,7 @@ impl Step<'_> {
     fn start_repair(&mut self, target: Target, until: UnixMillis, renews_keys: bool, asked: &Verdict) {
         let Target { schedule: id, mut windows, .. } = target;
         // An earlier repair stops if its row is replaced. This one takes over the rest.
-        let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
+        let earlier: Vec<_> = self.state.repairs_ahead(id).cloned().collect();
         let mut repeated = Vec::new();
         let is_mended = |run: &Run| run.schedule == id && self.state.lacks_edit(run);
         let mended: Vec<_> = target
@@ -154,9 +149,7 @@ impl Step<'_> {
             let mut windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
             self.take_up_periods(id, windows.all());
             windows.renewed.retain(|_| renews_keys);
-            windows.renewed.extend(earlier.renewed);
-            windows.owed.extend(earlier.owed);
-            windows.stale.extend(earlier.stale);
+            earlier.into_iter().for_each(|it| windows.add(it));
             self.queue_windows(id, windows, asked);
         }
         // The pause ends last, or an earlier repair would make its next row before this one has joined it.
@@ -245,100 +238,6 @@ impl Step<'_> {
         self.state.mark_windows_stale(id, found);
     }
 
-    /// Adds windows to the open repair of a schedule, or begins one.
-    fn queue_windows(&mut self, schedule: ScheduleId, mut windows: Windows, asked: &Verdict) {
-        let Some(from_at) = windows.all().map(|window| window.start.next()).min() else { return };
-        let id = self.state.open_repair(schedule).unwrap_or_else(|| {
-            let request = BackfillRequest {
-                from_at,
-                until_at: from_at,
-                mode: BackfillMode::Missing,
-                scope: BackfillScope { failed: true, partial: false, owed_only: true },
-                expected: 0,
-                actor: asked.actor.clone(),
-                reason: asked.reason.clone(),
-            };
-            self.insert_backfill(schedule, request, None, Some(Windows::default()))
-        });
-        let former = self.state.backfill(id).and_then(|it| it.repair.clone()).unwrap_or_default();
-        windows.owed.extend(former.owed);
-        windows.stale.extend(former.stale);
-        windows.renewed.extend(former.renewed);
-        let declared = &self.state.slots[&schedule].schedule;
-        let windows = self.state.still_needed(declared, windows, None);
-        let runs = self.state.count_runs(declared, &windows);
-        let is_paused = self.state.paused_repair(schedule).is_some();
-        let backfill = self.backfill_mut(id);
-        backfill.from_at = backfill.from_at.min(from_at);
-        backfill.until_at = windows.all().map(|window| window.end.next()).fold(backfill.until_at, Ord::max);
-        backfill.expected = backfill.counts.created + runs;
-        if !is_paused {
-            backfill.state = BackfillState::Running;
-        }
-        self.keep_windows(id, windows);
-    }
-
-    fn keep_windows(&mut self, id: BackfillId, windows: Windows) {
-        self.state.weigh_backfill(Sign::Minus, id);
-        self.backfill_mut(id).repair = Some(windows);
-        self.state.weigh_backfill(Sign::Plus, id);
-    }
-
-    /// Makes the next row of a schedule's repair once the former one has ended, or completes the repair.
-    pub(crate) fn advance_repair(&mut self, schedule: ScheduleId) {
-        let Some((id, ahead)) = self.state.open_repair(schedule).zip(self.state.repair_ahead(schedule))
-        else {
-            return;
-        };
-        if self.state.has_open_row(schedule, id) {
-            return;
-        }
-        let declared = &self.state.slots[&schedule].schedule;
-        let periods = self.state.periods_alone(schedule);
-        let mut ahead = ahead.clone();
-        let next = std::iter::from_fn(|| self.state.take_next(&mut ahead, declared, &periods))
-            // RUN-1. Time that this repair has had before waits for another one.
-            .find(|window| self.state.run_at(schedule, window.end, Series::Backfill(id)).is_none());
-        let Some(window) = next else {
-            let backfill = self.backfill_mut(id);
-            backfill.expected = backfill.counts.created;
-            return self.end_repair(id, BackfillState::Completed { at: self.now });
-        };
-        if declared.pause.is_some() || self.state.undoing(schedule, window).is_some() {
-            return;
-        }
-        if have_defaults(&declared.key, &declared.definition).is_err() {
-            return self.stop_repair(id, "a parameter of its schedule has no default");
-        }
-        if declared.definition.chain.is_some() {
-            // A chore judges the row. The guard may skip it, and a thousand more.
-            self.cause(schedule, Duty::JUDGE);
-        }
-        let is_renewed = touches(&ahead.renewed, window);
-        cut_out(&mut ahead.renewed, window);
-        self.keep_windows(id, ahead);
-        let run = self.insert_backfill_row(id, window);
-        if is_renewed {
-            self.state.renew_key(run);
-        }
-    }
-
-    /// Stops a repair whose run has not succeeded (REPAIR-4).
-    ///
-    /// The hours from 01:00 to 08:00 are owed, and the database is still down. The run of 01:00 fails, and the other
-    /// seven hours stay owed without a run.
-    pub(super) fn note_repair_ending(&mut self, schedule: ScheduleId, id: BackfillId, ending: Ending) {
-        let goes_on = matches!(
-            ending,
-            Ending::Succeeded
-                | Ending::Skipped(Reason::NotNeeded | Reason::AfterExcused)
-                | Ending::Cancelled(Reason::NotNeeded | Reason::AfterExcused)
-        );
-        if !goes_on && self.state.open_repair(schedule) == Some(id) {
-            self.stop_repair(id, &format!("its last run ended as {}", ending.name()));
-        }
-    }
-
     /// Cancels a released rerun and its repair if its input [stays stale](State::stopped_upstream). Reports whether it did.
     pub(crate) fn stop_futile_rerun(&mut self, id: RunId) -> bool {
         let run = &self.state.runs[&id];
@@ -375,28 +274,16 @@ impl Step<'_> {
         Ok(self.state.backfill_outcome(answer))
     }
 
-    pub(super) fn stop_repair(&mut self, id: BackfillId, reason: &str) {
-        let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
-        self.end_repair(id, BackfillState::Cancelled(verdict));
-    }
-
-    fn end_repair(&mut self, id: BackfillId, state: BackfillState) {
-        self.keep_windows(id, Windows::default());
-        self.backfill_mut(id).state = state;
-        self.state.ask_for_more(id);
-    }
-
-    /// Cancels a run that has not begun and may not be needed any more. Its repair goes on with the rest.
+    /// Cancels a run that has not begun and may not be needed any more. The repairs of its schedule go on with the rest.
     pub(crate) fn drop_rerun(&mut self, id: RunId, reason: &str) {
         let run = &self.state.runs[&id];
-        let own =
-            self.state.open_repair(run.schedule).filter(|repair| run.trigger == Trigger::Backfill(*repair));
-        let before =
-            own.and_then(|id| self.state.backfill(id)).map(|it| (it.id, it.state.clone(), it.repair.clone()));
+        let open = self.state.open_parts(run.schedule);
+        let before: Vec<_> = open.map(|it| (it.id, it.state.clone(), it.repair.clone())).collect();
+        let is_queued = before.iter().any(|(repair, ..)| run.trigger == Trigger::Backfill(*repair));
         let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
         self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
-        if let Some((repair, state, Some(ahead))) = before {
-            self.keep_windows(repair, ahead);
+        for (repair, state, ahead) in before.into_iter().filter(|_| is_queued) {
+            self.keep_windows(repair, ahead.unwrap_or_default());
             self.backfill_mut(repair).state = state;
             self.state.ask_for_more(repair);
         }
@@ -410,86 +297,7 @@ enum Withdrawn {
     AskedFor,
 }
 
-/// The parts of a window that are owed, and have no open doubt.
-fn runnable(schedule: &Schedule, periods: &Periods, window: Window) -> Vec<Window> {
-    let doubted = schedule.coverage().into_iter().flat_map(|it| it.open_doubts(window));
-    periods.admitted(window, doubted, Consent::Owed)
-}
-
-fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
-    schedule.stale_windows().iter().any(|marked| marked.within(window) == window) && periods.is_done(window)
-}
-
 impl State {
-    /// Takes the window of the next run out of a repair, and all time before it that needs no run (REPAIR-1).
-    fn take_next(&self, ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Option<Window> {
-        let owed = ahead.owed.iter().find_map(|window| {
-            let part = *runnable(schedule, periods, *window).first()?;
-            self.repair_runs(schedule, periods, part).first()?.periods().next()
-        });
-        let stale = ahead.stale.iter().copied().find(|window| is_stale(schedule, periods, *window));
-        let next = owed.into_iter().chain(stale).min()?;
-        ahead.stale.retain(|window| window.end > next.end);
-        ahead.owed.retain_mut(|window| {
-            window.start = window.start.max(next.end);
-            !window.is_empty()
-        });
-        Some(next)
-    }
-
-    /// Divides unbroken owed time into the runs of a repair (REPAIR-4). Each period of the answer is one run.
-    ///
-    /// The payouts of 01:00 and 02:00 have both failed. One run for both would have the key of 02:00, and could pay 01:00 again.
-    pub(crate) fn repair_runs(&self, schedule: &Schedule, periods: &Periods, owed: Window) -> Vec<Stretch> {
-        if schedule.definition.repairs_each_period() {
-            return periods.spans(owed).collect();
-        }
-        let mut runs: Vec<Stretch> = Vec::new();
-        let mut shared = vec![owed];
-        if !self.is_before_11() && !schedule.definition.covers_failures() {
-            runs.extend(periods.spans(owed).filter(|span| span.kind != PeriodKind::Missed));
-            shared = periods.parts(owed, |kind| kind == PeriodKind::Missed);
-        }
-        let shared = shared.into_iter().flat_map(|part| schedule.cut_at_doubts(part));
-        runs.extend(shared.map(|part| Stretch::one(part, PeriodKind::Missed, UnixMillis::default())));
-        runs.sort_unstable_by_key(|run| run.start);
-        runs
-    }
-
-    /// The part of some windows that a repair may run now (REPAIR-1).
-    ///
-    /// With `grows_until`, the newest one takes in the owed time that adjoins it. Belfry's own pause skips 08:05 while a person
-    /// reads the plan of 08:03: the repair that ends that pause covers this period, too.
-    fn still_needed(
-        &self,
-        schedule: &Schedule,
-        windows: Windows,
-        grows_until: Option<UnixMillis>,
-    ) -> Windows {
-        let periods = self.periods_alone(schedule.id);
-        let mut planned = joined(windows.owed.into_iter().map(|window| window.within(Window::ALL)));
-        if let Some((newest, until)) = planned.last_mut().zip(grows_until) {
-            let later = periods.ending_in(Window::new(newest.end, until).within(Window::ALL));
-            newest.end =
-                later.take_while(|span| span.kind.is_failed_or_missed()).fold(newest.end, |_, span| span.end);
-        }
-        let owed = planned.into_iter().flat_map(|window| runnable(schedule, &periods, window));
-        let mut stale = windows.stale;
-        stale.retain(|window| is_stale(schedule, &periods, *window));
-        stale.sort_unstable();
-        stale.dedup_by(|next, last| next.start < last.end);
-        stale.truncate(WINDOWS_MAX);
-        let mut renewed = joined(windows.renewed);
-        renewed.truncate(WINDOWS_MAX);
-        Windows { owed: owed.take(WINDOWS_MAX).collect(), stale, renewed }
-    }
-
-    fn count_runs(&self, schedule: &Schedule, windows: &Windows) -> u64 {
-        let periods = self.periods_alone(schedule.id);
-        let runs = windows.owed.iter().flat_map(|window| self.repair_runs(schedule, &periods, *window));
-        runs.map(|span| u64::from(span.count)).sum::<u64>() + windows.stale.len() as u64
-    }
-
     /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.
     pub(super) fn is_unanswered(&self, run: &Run) -> bool {
         run.window().is_empty()
@@ -566,12 +374,6 @@ impl State {
         self.slots[&run.schedule].schedule.pause.is_none() && self.waits_of(run).is_empty()
     }
 
-    /// The repair of a schedule that is not over, if there is one.
-    #[inline]
-    pub fn open_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
-        self.remedies.repairs.get(&schedule).copied()
-    }
-
     /// The parts of the repairs that began in a range, each with its schedule. Those of one repair come upstream first.
     pub(crate) fn repair_parts(
         &self,
@@ -589,42 +391,6 @@ impl State {
         at: UnixMillis,
     ) -> impl Iterator<Item = (&Schedule, &Backfill)> {
         self.repair_parts(at..=at).filter(move |(schedule, _)| schedule.key.namespace == namespace)
-    }
-
-    /// The parts of all repairs that are not over.
-    pub(crate) fn open_repair_parts(&self) -> impl Iterator<Item = &Backfill> {
-        self.remedies.repairs.values().filter_map(|id| self.backfill(*id))
-    }
-
-    /// The repair of a schedule, if a person has paused it. Another repair ends only the pause after a restore.
-    pub(crate) fn paused_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
-        let id = self.open_repair(schedule)?;
-        matches!(&self.backfill(id)?.state, BackfillState::Paused(by) if by.actor != BELFRY).then_some(id)
-    }
-
-    /// The time for which the repair of a schedule has yet to make rows. A paused repair has none.
-    pub fn repair_ahead(&self, schedule: ScheduleId) -> Option<&Windows> {
-        let backfill = self.backfill(self.open_repair(schedule)?)?;
-        if backfill.state == BackfillState::Running { backfill.repair.as_ref() } else { None }
-    }
-
-    /// Reports whether the repair of a schedule has yet to reach some moment of a window.
-    pub(crate) fn will_repair(&self, schedule: ScheduleId, window: Window) -> bool {
-        self.repair_ahead(schedule).is_some_and(|it| touches(&it.owed, window) || touches(&it.stale, window))
-    }
-
-    /// Reports whether the repair of a schedule will run all of an owed window without a further command.
-    pub fn will_repair_all(&self, schedule: &Schedule, window: Window) -> bool {
-        let has_it = |ahead: &Windows| ahead.owed.iter().any(|it| it.within(window) == window);
-        self.repair_ahead(schedule.id).is_some_and(has_it)
-            && !schedule.has_open_doubt(window)
-            && !schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic())
-    }
-
-    /// Reports whether a person has paused the repair of a schedule before a stale moment of a window.
-    pub(crate) fn has_paused_rerun(&self, schedule: ScheduleId, window: Window) -> bool {
-        let ahead = self.paused_repair(schedule).and_then(|id| self.backfill(id)?.repair.as_ref());
-        ahead.is_some_and(|ahead| touches(&ahead.stale, window))
     }
 
     /// Reports whether a run is the row of a repair for stale time.
@@ -658,17 +424,13 @@ impl State {
         matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| it.repair.is_some()))
     }
 
-    pub(crate) fn has_open_repairs(&self) -> bool {
-        !self.remedies.repairs.is_empty()
-    }
-
     /// The time that the repair and the other remedies of a schedule are about to run.
     fn being_made_up(&self, id: ScheduleId) -> Vec<Window> {
         if !self.has(Feature::StaleByPeriod) {
             return Vec::new();
         }
         let held = self.active_runs(id).filter(|run| run.is_remedy()).map(Run::window);
-        joined(self.repair_ahead(id).into_iter().flat_map(|ahead| ahead.owed.iter().copied()).chain(held))
+        joined(self.repairs_ahead(id).flat_map(|ahead| ahead.owed.iter().copied()).chain(held))
     }
 
     /// The upstream remedy that renews the input of a stale run's rerun. A lenient link alone would not wait for it.

@@ -47,7 +47,7 @@ impl Step<'_> {
     /// Reconciles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
     pub(crate) fn reconcile_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         self.follow_owes(schedule);
-        if self.state.open_repair(schedule).is_some() {
+        if self.state.is_under_repair(schedule) {
             self.advance_repair(schedule);
         }
         self.state.expire_consent(schedule);
@@ -91,7 +91,7 @@ impl State {
             && definition.chain.is_none()
             && definition.timing.fixed_delay.is_none()
             && definition.policies.window != WindowPolicy::SinceSuccess
-            && self.open_repair(schedule.id).is_none()
+            && !self.is_under_repair(schedule.id)
     }
 
     /// Reports whether the fixed delay of a definition may count. It does not wait for runs beside the

@@ -40,9 +40,7 @@ const FEATURES: &[(Feature, &str, Holds)] = &[
     (Feature::Chains, "a run that waits for another", |state| {
         runs(state).any(|it| !state.waits_of(it).is_empty())
     }),
-    (Feature::Repairs, "a repair under way", |state| {
-        schedules(state).any(|it| state.open_repair(it.id).is_some())
-    }),
+    (Feature::Repairs, "a repair under way", |state| schedules(state).any(|it| state.is_under_repair(it.id))),
     (Feature::Repairs, "a run that a repair has done", |state| {
         runs(state).any(|it| state.is_repair(it) && it.state.ending() == Some(Ending::Succeeded))
     }),

@@ -7,8 +7,10 @@ mod started;
 use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
+use belfry_core::backfill::Backfill;
+use belfry_core::coverage::Window;
 use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
-use belfry_core::{Action, Feature, Outcome, Rejection, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Feature, Outcome, Rejection, State, UnixMillis};
 use belfry_diagnosis::repair_status::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
@@ -78,7 +80,7 @@ impl Api {
         answer.plan = repairs::write_plan(&plan).into();
         answer.has_work = plan.has_work();
         let has_runs = |target: &&Target| target.has_work() && plan.request.mode != Mode::Done;
-        let repaired: Vec<_> = plan.targets.iter().filter(has_runs).map(|target| target.schedule).collect();
+        let repaired: Vec<_> = plan.targets.iter().filter(has_runs).cloned().collect();
         let action = Action::Repair {
             namespace: names::namespace_of(&answer.parent).into(),
             plan: Box::new(plan),
@@ -178,13 +180,19 @@ fn explained(error: ApiError) -> ApiError {
     }
 }
 
-/// The names of the repairs that have taken the work of some schedules at `at`, newest first.
-fn repairs_of(state: &State, schedules: &[ScheduleId], at: UnixMillis) -> Vec<String> {
+/// The names of the repairs that have taken the work of some targets at `at`, newest first.
+fn repairs_of(state: &State, targets: &[Target], at: UnixMillis) -> Vec<String> {
     let mut all = BTreeSet::new();
-    for schedule in schedules.iter().filter_map(|id| state.schedule(*id)) {
-        let parts = state.backfills_of(schedule.id).filter(|it| it.repair.is_some() && it.created.at <= at);
-        let part = parts.last().filter(|it| it.state.ended_at().is_none_or(|ended_at| ended_at >= at));
-        all.extend(part.map(|it| (it.created.at, &schedule.key.namespace)));
+    for (target, schedule) in targets.iter().filter_map(|it| Some((it, state.schedule(it.schedule)?))) {
+        let has_work = |part: &&Backfill| {
+            let range = Window::of_range(part.from_at, part.until_at);
+            let was_open =
+                part.created.at < at && part.state.ended_at().is_none_or(|ended_at| ended_at >= at);
+            part.created.at == at
+                || (was_open && (target.resumes || target.windows.all().any(|it| it.shares_work(range))))
+        };
+        let parts = state.backfills_of(schedule.id).filter(|it| it.repair.is_some()).filter(has_work);
+        all.extend(parts.map(|it| (it.created.at, &schedule.key.namespace)));
     }
     all.into_iter().rev().map(|(at, namespace)| names::repair_name(namespace, at)).collect()
 }

@@ -251,7 +251,7 @@ async fn incident_7_a_repair_that_fails_or_is_stopped_is_told_once() {
     night.site.work(1, 0).await;
     let name = night.site.alone.replica().read(|state| {
         let pay = state.schedule_named(&belfry_core::ScheduleKey::new("team", "pay")).unwrap();
-        crate::names::backfill_name(&pay.key, state.open_repair(pay.id).unwrap())
+        crate::names::backfill_name(&pay.key, state.open_parts(pay.id).next().unwrap().id)
     });
     let stop = pb::ControlBackfillRequest {
         name,

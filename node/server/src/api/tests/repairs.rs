@@ -223,6 +223,25 @@ async fn repairs_at_one_moment_have_their_own_names_and_an_old_plan_is_refused()
 }
 
 #[belfry_limit::test(paused)]
+async fn repair_7_two_repairs_of_one_schedule_take_turns_and_are_stopped_apart() {
+    let mut night = Box::pin(Night::pass()).await;
+    let berlin = pb::RepairRequest { schedules: vec!["berlin".into()], ..Default::default() };
+    let to_time = Some(crate::codec::normal::timestamp(night.alone.clock.now().minus(MINUTE / 2)));
+    let first = night.repair(pb::RepairRequest { to_time, ..berlin.clone() }).await.repairs.remove(0);
+    let second = night.repair(berlin).await.repairs.remove(0);
+    assert_ne!(first, second);
+    night.until(&second, State::Waiting, "0 of 1 run succeeded. berlin waits for the repair team/").await;
+
+    let stop =
+        pb::StopRepairRequest { name: first.clone(), reason: "not that day".into(), ..Default::default() };
+    night.client().stop_repair(stop).await.unwrap();
+    night.run(1, None).await;
+    night.until(&second, State::Completed, "1 of 1 run succeeded.").await;
+    night.until(&first, State::Stopped, "The rest is not done.").await;
+    night.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_record_beside_a_scheduled_run_is_refused_with_the_command_that_names_it() {
     let alone = start().await;
     let at = crate::codec::normal::timestamp(alone.clock.now().plus(MINUTE));

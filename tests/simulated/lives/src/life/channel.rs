@@ -129,6 +129,6 @@ impl Life {
         let owes = periods.spans(Window::ALL).any(|span| periods.presses(&span));
         let is_stale =
             schedule.definition.liveness.owes == Owes::Each && state.stale_left(schedule.id).next().is_some();
-        (owes || is_stale) && state.open_repair(schedule.id).is_none()
+        (owes || is_stale) && !state.is_under_repair(schedule.id)
     }
 }

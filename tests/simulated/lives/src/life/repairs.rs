@@ -202,16 +202,15 @@ impl Life {
         };
         // A repair has one row for each period. If a trigger has taken that back, only the next repair runs the period.
         let has_lost_row = |schedule: &Schedule| {
-            let open = state.open_repair(schedule.id).map(Trigger::Backfill);
-            state
-                .rows(schedule.id)
-                .any(|run| Some(run.trigger) == open && run.reason() == Some(Reason::Replaced))
+            let is_queued =
+                |run: &Run| state.open_parts(schedule.id).any(|it| run.trigger == Trigger::Backfill(it.id));
+            state.rows(schedule.id).any(|run| is_queued(run) && run.reason() == Some(Reason::Replaced))
         };
         // A new repair joins an open one, and stops with it if the rerun that was to renew its input is lost.
         let joins_stale_repair = |schedule: &Schedule| {
             let upstream = state.named_by(schedule).flat_map(|(it, _)| state.items_under(it).chain([it]));
             let mut lost = upstream.flat_map(|it| state.unknown_runs(it.id));
-            state.open_repair(schedule.id).is_some()
+            state.is_under_repair(schedule.id)
                 && !schedule.stale_windows().is_empty()
                 && lost.any(Run::redoes_work)
         };
