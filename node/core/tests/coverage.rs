@@ -85,6 +85,7 @@ impl Life {
             next_fire_at,
             calendars,
             pause: None,
+            slip: None,
         });
     }
 

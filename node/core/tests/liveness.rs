@@ -62,6 +62,7 @@ impl World {
                 next_fire_at: Some(UnixMillis(10 * MINUTE)),
                 calendars,
                 pause: None,
+                slip: None,
             },
         );
         world

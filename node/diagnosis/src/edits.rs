@@ -32,7 +32,10 @@ const CHANGES_READ_MAX: usize = 10_000;
 const FORMER_TIMINGS_MAX: usize = 8;
 const COMPARED: usize = 16;
 
-/// A slower timing that is taken back within this time counts as a mistake. A later return may be that of a season.
+/// The most deleted schedules of one name that are read to find its last instant.
+const NAMESAKES_READ_MAX: usize = 8;
+
+/// A slower timing or a deletion that is taken back within this time counts as a mistake. A later return may be that of a season.
 const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
 
 /// The effects of a new timing on the periods of a schedule.
@@ -52,6 +55,8 @@ pub struct Before {
     /// The definition that has its timing. That is an upstream schedule's, if it takes its instants from one.
     pub definition: Arc<Definition>,
     is_deleted: bool,
+    /// It takes its instants from upstream, and is created again with the same link.
+    pub is_link: bool,
     /// Its owner was deleted, as when a service goes back to its old timer.
     has_lost_owner: bool,
     /// The newest instant that has had a row.
@@ -80,7 +85,7 @@ enum Second {
     LeftOut,
     /// It fires, and feature level 10 marks it (SLIP-2).
     Marked,
-    /// It fires, because it comes from a calendar, a return or a new schedule, and no edit of the timing can leave it out.
+    /// It fires, because it comes from a calendar or from a retired schedule, and no edit of the timing can leave it out.
     Fires,
 }
 
@@ -103,18 +108,21 @@ pub struct After<'a> {
 }
 
 impl Before {
-    /// Reads the schedule with this name, or else the last deleted one.
+    /// Reads the schedule with this name, or else its predecessor.
     pub fn of(state: &State, key: &ScheduleKey) -> Option<Self> {
-        let namesakes = || state.schedule_named(key).into_iter().chain(state.deleted_named(key).next());
-        let schedule = namesakes().next()?;
+        let (present, deleted) = (state.schedule_named(key), predecessor(state, key));
+        let schedule = present.or(deleted)?;
+        let fired = present.filter(|it| it.handed_until > it.created_at);
+        let fired = fired.or(deleted.filter(|it| it.handed_until > it.first_window_at));
         Some(Self {
             key: key.clone(),
             definition: state.timed_by(schedule).definition.clone(),
             is_deleted: schedule.is_deleted(),
+            is_link: false,
             has_lost_owner: state
                 .claimant(schedule)
                 .is_some_and(|name| state.owner(&ScheduleKey::new(key.namespace.clone(), name)).is_none()),
-            last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
+            last: fired.map(|it| it.handed_until),
             handed_until: schedule.handed_until.max(schedule.created_at),
             next: state.next_instant(schedule),
             second: Second::Fires,
@@ -128,7 +136,7 @@ impl Before {
 
     /// Reads the schedule whose timing `new` replaces. `None` if the timing stays.
     pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
-        let Some(schedule) = state.schedule_named(key) else { return Self::of(state, key) };
+        let Some(schedule) = state.schedule_named(key) else { return Self::of_return(state, key, new) };
         // A process that has a job switched off may declare it without its settings.
         let was_off = state.ownership(schedule).is_some() && belfry_core::owner::is_off(&schedule.definition);
         let owes = keeps_owing(new) && (was_off || keeps_owing(&schedule.definition));
@@ -159,6 +167,22 @@ impl Before {
             former,
             ..Self::of(state, key)?
         })
+    }
+
+    /// Reads the deleted schedule whose name `new` takes. People delete and create a schedule in order to edit it.
+    fn of_return(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
+        let (mut before, deleted) = (Self::of(state, key)?, predecessor(state, key)?);
+        if !state.has(Feature::Periods) {
+            return Some(before);
+        }
+        let was_wanted = deleted.pause.is_none() && !deleted.is_exhausted() && !before.has_lost_owner;
+        before.owes = was_wanted && keeps_owing(&deleted.definition) && keeps_owing(new);
+        before.second = Second::LeftOut;
+        let link = new.timing_upstream().filter(|it| deleted.definition.timing_upstream() == Some(it));
+        if let Some(upstream) = link.and_then(|name| state.beside(key, name)) {
+            (before.definition, before.is_link) = (state.timed_by(upstream).definition.clone(), true);
+        }
+        Some(before)
     }
 
     /// Compares the new timing with the former ones, which `compile` reads.
@@ -197,41 +221,48 @@ impl Before {
         let pace = Pace {
             gap_ms,
             zone: after.timing.time_zone().cloned().unwrap_or_else(TimeZone::utc),
-            has_new_rules: self.definition.timing != after.definition.timing,
+            has_new_rules: !self.is_link && self.definition.timing != after.definition.timing,
             has_holidays: self.definition.timing.moves || after.definition.timing.moves,
         };
         let former_gap_ms = former.and_then(|former| shortest_gap(former, now, budget)).unwrap_or(gap_ms);
-        if let Some(effects) = self.undone(after, former_gap_ms, &pace, now, budget) {
+        let keeps_pace = |former_ms: i64| 2 * gap_ms.max(former_ms) < 3 * gap_ms.min(former_ms);
+        let mut former_after = |at: UnixMillis| budget.next(former?, at.0).ok().flatten().map(UnixMillis);
+        let (mut next, mut left_since) = (self.next, self.undoes_edit_of);
+        if self.is_deleted {
+            let is_recent = |missed: UnixMillis| (0..=MISTAKE_WITHIN_MS).contains(&(now.0 - missed.0));
+            let is_back = self.owes
+                && keeps_pace(former_gap_ms)
+                && former_after(self.handed_until).is_some_and(is_recent);
+            (next, left_since) = (former_after(now), is_back.then_some(self.handed_until));
+        }
+        if let Some(effects) =
+            left_since.and_then(|at| self.undone(at, after, former_gap_ms, &pace, now, budget))
+        {
             return effects;
         }
-        let keeps_pace = |former_ms: i64| 2 * gap_ms.max(former_ms) < 3 * gap_ms.min(former_ms);
+        let mut up_to =
+            |at: UnixMillis| budget.previous(after.timing, at.next().0).ok().flatten().map(UnixMillis);
         // A typing error that is corrected before it fires must hide no move, so its own instants do not count.
         let before_typo = self.last_fired.filter(|it| keeps_pace(it.gap_ms) && !keeps_pace(former_gap_ms));
-        let planned = self.next.filter(|_| before_typo.is_none());
-        if planned == Some(after.next) {
-            let slip = self.doubles_next.then_some(Slip::Doubles);
-            return Effects { notes: Vec::new(), slip };
-        }
+        let planned = next.filter(|_| before_typo.is_none());
         let counts_runs =
             gap_ms >= HOUR_MS || self.second != Second::Fires || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
-        if (keeps_pace(former_gap_ms) || before_typo.is_some()) && counts_runs {
-            let lost = match (former, before_typo) {
-                (_, Some(beat)) => beat.next,
-                (Some(former), None) if self.is_deleted => {
-                    budget.next(former, now.0).ok().flatten().map(UnixMillis)
-                }
-                // An instant that is due gets its row before the edit.
-                (_, None) => planned.filter(|next| *next > now),
-            };
-            let mut up_to =
-                |at: UnixMillis| budget.previous(after.timing, at.next().0).ok().flatten().map(UnixMillis);
+        if planned == Some(after.next) {
+            effects.slip = self.doubles_next.then_some(Slip::Doubles);
+        } else if (keeps_pace(former_gap_ms) || before_typo.is_some()) && counts_runs {
+            // An instant that is due gets its row before the edit.
+            let lost = before_typo.map_or(planned.filter(|next| *next > now), |beat| beat.next);
             // A timing that still has the last instant has not moved it. A further one near it is meant.
             let is_added = pace.has_new_rules && self.last.is_some_and(|last| up_to(last) == Some(last));
             let doubled = if is_added { None } else { self.doubled(planned, after.next, &pace) };
             effects = doubled.or_else(|| self.dropped(lost?, after, up_to(now), &pace)).unwrap_or_default();
         }
-        effects.notes.splice(..0, self.uncovered(after, &pace));
+        // With a slip, the windows join. Below feature level 11, a first window begins at the creation.
+        if self.is_deleted && effects.slip.is_none() {
+            let start = up_to(now).filter(|_| self.second == Second::LeftOut).unwrap_or(now);
+            effects.notes.splice(..0, self.uncovered(start, after, &pace));
+        }
         effects
     }
 
@@ -241,13 +272,13 @@ impl Before {
     /// three hours since are owed. The daily runs have covered the time before, but only a job that reads its window has done that work.
     fn undone(
         &self,
+        edited_at: UnixMillis,
         after: After<'_>,
         former_gap_ms: i64,
         pace: &Pace,
         now: UnixMillis,
         budget: &mut Budget,
     ) -> Option<Effects> {
-        let edited_at = self.undoes_edit_of?;
         let mut next = |at: UnixMillis| budget.next(after.timing, at.0).ok().flatten().map(UnixMillis);
         let was_slower = 2 * former_gap_ms >= 3 * pace.gap_ms;
         let is_mistake = was_slower && now.0 - edited_at.0 <= MISTAKE_WITHIN_MS;
@@ -330,8 +361,8 @@ impl Before {
         Some(Effects { notes: vec![note], slip: None })
     }
 
-    /// Names the time between a deleted schedule and the new one of its name, if its windows matter.
-    fn uncovered(&self, after: After<'_>, pace: &Pace) -> Option<String> {
+    /// Names the time between a deleted schedule and the `start` of the new one's first window, if its windows matter.
+    fn uncovered(&self, start: UnixMillis, after: After<'_>, pace: &Pace) -> Option<String> {
         let new = after.definition;
         let needs_all_time = new.each.is_some()
             || new.liveness.owes == Owes::Each
@@ -340,15 +371,22 @@ impl Before {
             WindowPolicy::SinceSuccess => (" --partial", ""),
             _may_ignore_it => ("", " Add --partial if the job reads its window."),
         };
-        (self.is_deleted && needs_all_time && !self.has_lost_owner).then(|| {
+        (start > self.handed_until && needs_all_time && !self.has_lost_owner).then(|| {
             format!(
-                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. Unless another timer has done that work, give this after its first instant: `{}`.{hint}",
+                "No run of {} covers the time from {} until {}, between the last window of the deleted schedule of this name and the first of the new one. Unless another timer has done that work, give this after its first instant: `{}`.{hint}",
                 self.key,
                 pace.show(self.handed_until),
+                pace.show(start),
                 steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), flag)
             )
         })
     }
+}
+
+/// The last deleted schedule of a name that has had an instant, or else the last one at all.
+fn predecessor<'a>(state: &'a State, key: &'a ScheduleKey) -> Option<&'a Schedule> {
+    let deleted = || state.deleted_named(key).take(NAMESAKES_READ_MAX);
+    deleted().find(|it| it.handed_until > it.first_window_at).or_else(|| deleted().next())
 }
 
 /// The length of the periods of a timing.
@@ -554,6 +592,7 @@ mod tests {
             key: ScheduleKey::new("fin", "close"),
             definition,
             is_deleted: false,
+            is_link: false,
             has_lost_owner: false,
             last: Some(last),
             handed_until: last,

@@ -141,6 +141,7 @@ mod tests {
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause,
+            slip: None,
         }
     }
 
@@ -302,6 +303,7 @@ mod tests {
                     next_fire_at: Some(UnixMillis(10_000)),
                     calendars: Revision(2),
                     pause: None,
+                    slip: None,
                 },
             ),
             (10_000, Action::Fire(vec![detailed(10_000, Freeze::Open)])),
@@ -546,6 +548,7 @@ mod tests {
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause: None,
+            slip: None,
         };
         let begin = |run| {
             let begins = vec![Begin { run: RunId(run), attempt: AttemptNo(1) }];
@@ -660,6 +663,7 @@ mod tests {
                     next_fire_at,
                     calendars,
                     pause: None,
+                    slip: None,
                 },
                 131,
             ),

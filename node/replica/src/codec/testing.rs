@@ -169,7 +169,16 @@ fn fired(schedules: u64, minutes: i64, definition: &Arc<Definition>, freeze: Fre
         let (calendars, pause) = Default::default();
         apply(
             at(0),
-            Action::CreateSchedule { key, uid, definition, previous: None, next_fire_at, calendars, pause },
+            Action::CreateSchedule {
+                key,
+                uid,
+                definition,
+                previous: None,
+                next_fire_at,
+                calendars,
+                pause,
+                slip: None,
+            },
         );
     }
     for minute in 1..=minutes {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use belfry_core::account::Right;
-use belfry_core::command::{RequestKey, Retime};
+use belfry_core::command::{RequestKey, Retime, Slip};
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
 use belfry_core::{
-    Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis,
+    Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
 };
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
@@ -38,6 +38,14 @@ pub(super) struct Creation {
     pub(super) assumed: Assumed,
     pub(super) assumed_schedules: Vec<String>,
     pub(super) past: Past,
+}
+
+/// The first period of a new schedule.
+pub(super) struct Start {
+    /// The beginning of its window.
+    pub(super) previous: Option<UnixMillis>,
+    pub(super) next_fire_at: Option<UnixMillis>,
+    pub(super) slip: Option<Slip>,
 }
 
 /// The most passed instants that a schedule takes over from another scheduler: the newest ones. Each gets a row, and
@@ -234,18 +242,19 @@ impl Api {
 
     /// Creates the command for a creation.
     pub(super) fn creation_command(&self, creation: Creation) -> Result<(Permit, Command), ApiError> {
-        let (now, next_fire_at, calendars) = self.first_of(&creation)?;
+        let (now, first, calendars) = self.first_of(&creation)?;
+        let Start { previous, next_fire_at, slip } = self.start_of(&creation, first, now)?;
         let Creation { permit, key, definition, pause, request, .. } = creation;
-        let previous = self.due_before(&key, &definition.timing, next_fire_at)?;
         let pause = pause.map(|pause| Pause { actor: permit.signed(&pause.actor), ..pause });
         let uid = crate::random::ulid().into();
         let action =
-            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause };
+            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause, slip };
         Ok((permit, Command { now, request, note: None, action }))
     }
 
     async fn validated_creation(&self, creation: Creation) -> Result<pb::Schedule, ApiError> {
-        let (now, next_fire_at, _) = self.first_of(&creation)?;
+        let (now, first, _) = self.first_of(&creation)?;
+        let Start { next_fire_at, .. } = self.start_of(&creation, first, now)?;
         let Creation { permit, key, definition, pause, assumed, assumed_schedules, .. } = creation;
         self.barrier(&permit, Freshness::Linearizable).await?;
         if let Some(rejection) = self.0.replica.read(|state| has_no_place(state, &key)) {
@@ -278,19 +287,59 @@ impl Api {
         Ok((now, next_fire_at, calendars))
     }
 
-    /// The due time before the first one of a new schedule, where its first window begins.
-    pub(super) fn due_before(
+    /// A schedule that takes over from another scheduler has been told its last instant, so no deleted one counts.
+    fn start_of(
+        &self,
+        creation: &Creation,
+        first: Option<UnixMillis>,
+        now: UnixMillis,
+    ) -> Result<Start, ApiError> {
+        let Creation { key, definition, assumed, past, .. } = creation;
+        if let Past::MissedAfter(_) = past {
+            return self.start_alone(key, &definition.timing, first);
+        }
+        self.start(key, definition, first, assumed, now)
+    }
+
+    /// The start of a new schedule whose timing has `first` next. It goes on from a deleted one of its name, as an edit would.
+    pub(super) fn start(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        first: Option<UnixMillis>,
+        assumed: &Assumed,
+        now: UnixMillis,
+    ) -> Result<Start, ApiError> {
+        let last_end = |state: &State| Some(state.deleted_named(key).next()?.handed_until);
+        if !definition.timing.is_one_off
+            && let Some(previous) = self.0.replica.read(last_end)
+            && let Some(slip) =
+                self.timing_effects(key, definition, Retime::From(first), assumed, now).and_then(|it| it.slip)
+        {
+            let next_fire_at = match slip {
+                Slip::Skips(second) => self.next_after(key, &definition.timing, second, assumed)?.0,
+                Slip::LeavesOut(_) | Slip::Doubles => first,
+            };
+            return Ok(Start { previous: Some(previous), next_fire_at, slip: Some(slip) });
+        }
+        self.start_alone(key, &definition.timing, first)
+    }
+
+    /// The start of a schedule whose first window begins at the due time before its first one.
+    fn start_alone(
         &self,
         key: &ScheduleKey,
         timing: &Timing,
         first: Option<UnixMillis>,
-    ) -> Result<Option<UnixMillis>, ApiError> {
-        let Some(first) = first.filter(|_| !timing.is_one_off) else { return Ok(None) };
+    ) -> Result<Start, ApiError> {
+        let start = Start { previous: None, next_fire_at: first, slip: None };
+        let Some(first) = first.filter(|_| !timing.is_one_off) else { return Ok(start) };
         let timings = &self.0.timings;
         let calendars = self.0.replica.read(|state| {
             state.has(Feature::Periods).then(|| timings.calendars(state, &key.namespace, timing)).transpose()
         })?;
-        Ok(calendars.map(|it| timings.previous(timing, &it, first)).transpose()?.flatten())
+        let previous = calendars.map(|it| timings.previous(timing, &it, first)).transpose()?.flatten();
+        Ok(Start { previous, ..start })
     }
 
     /// The time after which a schedule begins that takes over from another scheduler, whose last instant was `after`.
@@ -440,7 +489,7 @@ pub(super) fn read_assumed_schedules(
 }
 
 /// Returns the reason why no schedule of this name can be created.
-fn has_no_place(state: &belfry_core::State, key: &ScheduleKey) -> Option<Rejection> {
+fn has_no_place(state: &State, key: &ScheduleKey) -> Option<Rejection> {
     if state.schedule_named(key).is_some() {
         return Some(Rejection::ScheduleExists { key: key.clone() });
     }

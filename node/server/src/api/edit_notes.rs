@@ -72,7 +72,7 @@ impl Api {
         Ok((Retime::From(self.first_open(current, definition, next, assumed)?), slip))
     }
 
-    fn timing_effects(
+    pub(super) fn timing_effects(
         &self,
         key: &ScheduleKey,
         definition: &Definition,
@@ -80,9 +80,11 @@ impl Api {
         assumed: &Assumed,
         now: UnixMillis,
     ) -> Option<Effects> {
-        let Retime::From(Some(next)) = retime else { return None };
+        let Retime::From(next) = retime else { return None };
         let mut before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
-        let timing = self.timing_assuming(key, definition, assumed)?;
+        let timing =
+            self.timing_assuming(key, if before.is_link { &before.definition } else { definition }, assumed)?;
+        let next = if before.is_link { timing.next(now.0).map(UnixMillis) } else { next }?;
         let former = self.timing_assuming(key, &before.definition, &Assumed::new());
         let after = After { definition, timing: &timing, next };
         let compile = |former: &Definition| self.timing_assuming(key, former, assumed);

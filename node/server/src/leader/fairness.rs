@@ -97,6 +97,7 @@ impl World {
             definition: defined(declared),
             calendars: Default::default(),
             pause: None,
+            slip: None,
         });
     }
 

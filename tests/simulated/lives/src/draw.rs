@@ -75,7 +75,7 @@ pub(crate) enum Verb {
     Ordinary,
     /// A person repeats a run by mistake, and cancels the repeat.
     TakeBack,
-    /// A person slows the timing down by mistake, or leaves an item out.
+    /// A person slows the timing down by mistake, leaves an item out, or deletes the schedule.
     Mistake,
     /// That edit is undone.
     Undo,

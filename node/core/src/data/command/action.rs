@@ -40,6 +40,8 @@ pub enum Action {
         calendars: Revision,
         /// A pause from the beginning: nothing fires before somebody has looked at the schedule.
         pause: Option<Pause>,
+        /// The periods since a deleted schedule of its name that are left out or doubled. Feature level 11.
+        slip: Option<Slip>,
     },
     /// Replaces a schedule's definition.
     UpdateSchedule {

@@ -3,13 +3,15 @@
 //! - OWNER-10: under `Owes::Each`, each of them is owed as its own period after the return. `mail` runs after the daily `load`,
 //!   is retired on Monday noon and returns on Thursday noon. It owes three periods, and so do the schedules that it times.
 //!
-//! The first retired schedule of a lineage keeps the periods, and hands them down when it returns.
+//! The first retired schedule of a lineage keeps the periods, and hands them down when it returns. A schedule that is deleted and
+//! created again reads them from the upstream rows.
 
-use crate::data::coverage::{PeriodKind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, STRETCHES_MAX, Stretch, Window};
 use crate::data::definition::{Definition, Owes};
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{Generation, ScheduleId, UnixMillis};
+use crate::data::run::Series;
 use crate::data::schedule::Schedule;
-use crate::rules::Step;
+use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Keeps the period of an upstream instant for a retired schedule or item.
@@ -36,6 +38,27 @@ impl Step<'_> {
             let unknown = Stretch::one(window, PeriodKind::PossiblyDoneAndOwed, UnixMillis::default());
             self.keep_absences(id, &[unknown]);
         }
+    }
+
+    /// Reports whether a schedule takes its instants from upstream, and has just been created.
+    pub(crate) fn is_new_link(&self, id: ScheduleId) -> bool {
+        let schedule = &self.state.slots[&id].schedule;
+        let is_new = schedule.created_at == self.now && schedule.generation == Generation(1);
+        is_new && schedule.definition.timing_upstream().is_some() && !self.state.is_before_11()
+    }
+
+    /// Gives a new schedule and its items the upstream instants after a time. Those that have no row yet come as any other (SLIP-1).
+    pub(crate) fn miss_instants_after(&mut self, id: ScheduleId, since: UnixMillis) {
+        let all: Vec<_> = self.state.with_items(&self.state.slots[&id].schedule).map(|it| it.id).collect();
+        all.iter().for_each(|id| self.state.move_first_window(*id, since));
+        let schedule = &self.state.slots[&id].schedule;
+        let head = self.state.timed_by(schedule);
+        let gap = Window::new(schedule.handed_until, head.handed_until.max(schedule.handed_until));
+        let periods = self.state.instants_had(head, gap);
+        all.iter().for_each(|id| self.state.set_watermark(*id, gap.start));
+        self.keep_absences(id, &periods);
+        self.owe_missed_instants(id);
+        all.into_iter().for_each(|id| self.pass_over(id, gap.end));
     }
 
     /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, they are merged into the next runs.
@@ -92,5 +115,33 @@ impl Step<'_> {
         }
         let owed = self.state.time_of_kind(id, &[gap], PeriodKind::Missed);
         self.owe_downstream(id, &owed);
+    }
+}
+
+impl State {
+    /// The end of the last upstream window, for a new schedule with a deleted namesake. The first instant aligns the window of any other.
+    pub(crate) fn last_upstream_instant(&self, new: &Schedule) -> Option<UnixMillis> {
+        let name = new.definition.timing_upstream().filter(|_| !self.is_before_11())?;
+        self.deleted_named(&new.key).next()?;
+        Some(self.timed_by(self.beside(&new.key, name)?).handed_until)
+    }
+
+    /// The periods that a schedule has had in a window, as missed ones. Time whose rows are gone is one period in doubt.
+    fn instants_had(&self, schedule: &Schedule, window: Window) -> Vec<Stretch> {
+        let with_rows = self.items_under(schedule).next().unwrap_or(schedule);
+        let rows = self.rows_from(with_rows.id, window.start.next()).take(STRETCHES_MAX);
+        let (mut periods, mut start) = (Vec::new(), window.start);
+        let mut add = |end: UnixMillis, kind| {
+            if start < end {
+                periods.push(Stretch::one(Window::new(start, end), kind, UnixMillis::default()));
+                start = end;
+            }
+        };
+        for run in rows.filter(|run| run.series() == Series::Timing && window.has(run.nominal_at)) {
+            add(run.window_start_at, PeriodKind::PossiblyDoneAndOwed);
+            add(run.nominal_at, PeriodKind::Missed);
+        }
+        add(window.end, PeriodKind::PossiblyDoneAndOwed);
+        periods
     }
 }

@@ -72,6 +72,13 @@ impl State {
         new.handed_until = new.first_window_at;
     }
 
+    /// Does the same for a new schedule that is stored already.
+    pub(crate) fn move_first_window(&mut self, id: ScheduleId, previous: UnixMillis) {
+        let mut new = self.slots[&id].schedule.clone();
+        self.begin_with_whole_period(&mut new, previous);
+        self.take_over_windows(id, &new);
+    }
+
     /// Lets an item go on with the windows of its group. The caller marks its block.
     pub(crate) fn take_over_windows(&mut self, item: ScheduleId, group: &Schedule) {
         let item = &mut self.slot_mut(item).schedule;

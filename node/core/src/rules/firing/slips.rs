@@ -10,6 +10,8 @@
 //!   triggers the job before they find the mistake, and that trigger could not find the period.
 //! - SLIP-5: an instant that an edit moves into a period with a run does not fire. A payout has run at 09:00, and moves to 20:00.
 //!   It runs next on the following day, with a window that begins at 09:00.
+//!
+//! A schedule that is deleted and created again has the slips of an edit. Its first window then begins where the last one ended.
 
 use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
@@ -27,6 +29,7 @@ impl Step<'_> {
         let all = self.state.with_items(&self.state.slots[&id].schedule);
         let all: Vec<_> = all.map(|it| (it.id, it.is_group(), it.is_removed())).collect();
         match slip {
+            Slip::LeavesOut(since) if self.is_new_link(id) => self.miss_instants_after(id, since),
             Slip::LeavesOut(since) => {
                 for (id, is_group, _) in all.into_iter().filter(|(.., is_removed)| !is_removed) {
                     if !is_group {

@@ -63,6 +63,12 @@ impl Step<'_> {
             let id = self.state.find(key)?;
             return self.act(action).inspect(|_| self.note_slip(id, slip));
         }
+        if let Action::CreateSchedule { slip, .. } = &mut action
+            && let Some(slip) = slip.take()
+        {
+            let id = ScheduleId(self.state.totals.next_schedule);
+            return self.act(action).inspect(|_| self.note_slip(id, slip));
+        }
         let has_items = match &action {
             Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } => {
                 definition.each.is_some()

@@ -74,8 +74,9 @@ impl Step<'_> {
                 self.switch_on(id);
             }
         }
-        for (id, slip) in declare.stored().filter_map(|(id, put)| Some((id, put.slip?))) {
-            self.note_slip(id, slip);
+        for (put, slip) in declare.puts.iter().filter_map(|put| Some((put, put.slip?))) {
+            let id = put.current.map(|(id, _)| id).or_else(|| self.state.id_named(&declare.key_of(put)));
+            id.into_iter().for_each(|id| self.note_slip(id, slip));
         }
         let owner = declare.owner_after(self.state.owner(&declare.owner), self.revision(), self.now);
         Ok(self.store_owner(owner))

@@ -35,7 +35,12 @@ impl Step<'_> {
         let id = ScheduleId(self.state.totals.next_schedule);
         self.state.totals_mut().next_schedule += 1;
         let mut schedule = Schedule::new(id, uid, key, definition, now);
-        if let Some(previous) = previous.filter(|previous| Some(*previous) < next_fire_at) {
+        // An item has a `previous` only if its group is new.
+        let of_link = self
+            .state
+            .last_upstream_instant(&schedule)
+            .filter(|_| schedule.item().is_none() || previous.is_some());
+        if let Some(previous) = of_link.or(previous.filter(|previous| Some(*previous) < next_fire_at)) {
             self.state.begin_with_whole_period(&mut schedule, previous);
         }
         schedule.revision = self.revision();

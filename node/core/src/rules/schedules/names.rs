@@ -147,7 +147,7 @@ impl State {
     }
 
     /// The schedule of a name in the namespace of a key.
-    pub(crate) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
+    pub fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
         match self.schedules.names.get_in(&key.namespace, name) {
             Some(id) => self.schedule(id),
             // It may be a former name. Only that search needs a key, which allocates.

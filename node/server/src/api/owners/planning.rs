@@ -200,13 +200,13 @@ impl Api {
         let mut notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
         notes.extend(self.overruled_history(&key, &definition));
         warnings.extend(notes.iter().map(|note| format!("{name}: {note}")));
-        let previous = match retime {
-            Retime::From(first) if current.is_none() => self.due_before(&key, &definition.timing, first)?,
-            Retime::From(_) | Retime::Keep => None,
-        };
-        let (retime, slip) = match current {
-            Some(current) => self.with_slip(current, &definition, retime, &Assumed::new(), now)?,
-            None => (retime, None),
+        let (previous, (retime, slip)) = match (current, retime) {
+            (Some(current), _) => (None, self.with_slip(current, &definition, retime, &Assumed::new(), now)?),
+            (None, Retime::From(first)) => {
+                let start = self.start(&key, &definition, first, &Assumed::new(), now)?;
+                (start.previous, (Retime::From(start.next_fire_at), start.slip))
+            }
+            (None, Retime::Keep) => (None, (retime, None)),
         };
         let current = current.map(|it| (it.id, it.revision));
         Ok(Put {

@@ -86,6 +86,20 @@ impl Desk {
         edited.status.unwrap().consequences.unwrap_or_default().notes.join(" ")
     }
 
+    /// Deletes the schedule, creates it again after a time, and returns the warnings of the answer.
+    async fn recreate(&self, after: Duration, change: impl FnOnce(&mut pb::Schedule)) -> String {
+        let pb::Schedule { timing, liveness, each, .. } = self.alone.get(NAME).await;
+        let mut schedule = pb::Schedule { timing, liveness, each, ..schedule() };
+        change(&mut schedule);
+        let request = pb::DeleteScheduleRequest { name: NAME.into(), ..Default::default() };
+        self.alone.schedules().delete_schedule(request).await.unwrap();
+        pass(&self.alone, after).await;
+        let request = pb::CreateScheduleRequest { schedule: Some(schedule), ..creation("team", "pay") };
+        let made = self.alone.schedules().create_schedule(request).await.unwrap().into_inner();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        made.status.unwrap().warnings.join(" ")
+    }
+
     fn repairs(&self) -> RepairServiceClient<Channel> {
         RepairServiceClient::new(self.alone.channel.clone())
     }
@@ -493,6 +507,98 @@ async fn slip_1_a_default_schedule_owes_the_instants_of_a_timing_that_returns_in
     assert_has(&notes, "That work is owed");
     assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 3);
     desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn slip_1_a_schedule_that_is_created_again_owes_the_instants_in_between() {
+    for owes in [pb::Owes::Each, pb::Owes::Unspecified, pb::Owes::Latest] {
+        let liveness = Some(pb::Liveness { owes: owes.into(), ..Default::default() });
+        let mut desk = Desk::start(HOUR, |it| it.liveness = liveness).await;
+        pass(&desk.alone, HOUR).await;
+        let first = desk.succeed().await;
+        assert_eq!(desk.recreate(10 * MINUTE, |_| {}).await, "", "no instant has passed");
+        let notes = desk.recreate(2 * HOUR, |_| {}).await;
+        assert_eq!(desk.attention().await.all_clear, owes == pb::Owes::Latest, "{notes}");
+        if owes == pb::Owes::Latest {
+            assert_eq!(notes, "");
+        } else {
+            assert_has(&notes, "That work is owed");
+            assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 2);
+            desk.repair(pb::RepairRequest::default()).await;
+            assert_eq!(desk.succeed().await.window_start_unix_ms, first.nominal_unix_ms);
+        }
+        desk.alone.stop().await;
+    }
+}
+
+#[belfry_limit::test(paused)]
+async fn slip_1_a_downstream_schedule_that_is_created_again_owes_the_instants_in_between() {
+    let mut desk = Desk::start(HOUR, |_| {}).await;
+    let after = vec![pb::After { schedule: "pay".into(), ..Default::default() }];
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let schedule = Some(pb::Schedule { after, liveness, timing: None, ..schedule() });
+    let create = pb::CreateScheduleRequest { schedule, ..creation("team", "post") };
+    desk.alone.schedules().create_schedule(create.clone()).await.unwrap();
+    pass(&desk.alone, HOUR).await;
+    let mut ends = vec![desk.succeed().await.nominal_unix_ms];
+    desk.succeed().await;
+    let request = pb::DeleteScheduleRequest { name: format!("{TEAM}/schedules/post"), ..Default::default() };
+    desk.alone.schedules().delete_schedule(request).await.unwrap();
+    for _ in 0..2 {
+        pass(&desk.alone, HOUR).await;
+        ends.push(desk.succeed().await.nominal_unix_ms);
+    }
+    let made = desk.alone.schedules().create_schedule(create).await.unwrap().into_inner();
+    assert_has(&made.status.unwrap().warnings.join(" "), "That work is owed");
+    assert_has(&desk.repair(pb::RepairRequest::default()).await.summary, "Plan: 2 owed periods, 2 runs.");
+    for window in ends.windows(2) {
+        let run = desk.succeed().await;
+        assert_eq!([run.window_start_unix_ms, run.nominal_unix_ms], window);
+    }
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_name_that_returns_with_another_pace_or_after_a_week_owes_nothing() {
+    for (after, period) in [(2 * HOUR, MINUTE), (8 * 24 * HOUR, HOUR)] {
+        let mut desk = Desk::start(HOUR, |_| {}).await;
+        pass(&desk.alone, HOUR).await;
+        desk.succeed().await;
+        let notes = desk.recreate(after, |it| it.timing = every(period, Duration::ZERO)).await;
+        assert_has(&notes, "No run of team/pay covers the time from");
+        assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 0);
+        desk.alone.stop().await;
+    }
+}
+
+#[belfry_limit::test(paused)]
+async fn slip_5_a_schedule_that_is_created_again_runs_each_period_once() {
+    let each = pb::Each { items: vec!["berlin".into()], ..Default::default() };
+    for each in [None, Some(Box::new(each))] {
+        let mut desk = Desk::start(HOUR, |it| (it.liveness, it.each) = (None, each)).await;
+        pass(&desk.alone, HOUR).await;
+        let first = desk.succeed().await;
+        // The second one replaces a schedule that has had no instant.
+        for _ in 0..2 {
+            assert_has(
+                &desk.recreate(MINUTE, |it| it.timing = every(HOUR, 10 * MINUTE)).await,
+                "so it leaves out",
+            );
+        }
+        // This has the next instant computed anew.
+        freeze(&desk.alone, -30, -10).await;
+        pass(&desk.alone, 70 * MINUTE).await;
+        let next = desk.succeed().await;
+        assert_eq!(next.window_start_unix_ms, first.nominal_unix_ms);
+        assert_eq!((next.nominal_unix_ms - first.nominal_unix_ms, next.merged_count), (70 * 60_000, 0));
+
+        pass(&desk.alone, 53 * MINUTE).await;
+        let notes = desk.recreate(Duration::ZERO, |it| it.timing = every(HOUR, MINUTE)).await;
+        assert_has(&notes, "which has passed. That work is owed");
+        assert_has(&desk.plan().await.summary, "Plan: 1 owed period, 1 run.");
+        desk.alone.stop().await;
+    }
 }
 
 #[belfry_limit::test(paused)]

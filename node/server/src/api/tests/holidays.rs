@@ -308,9 +308,11 @@ async fn the_time_before_the_first_items_and_the_owed_work_of_a_removed_one_are_
     office.put(payday()).await;
     office.go_to("02-05T12:00").await;
     office.delete("pay").await;
+    office.go_to("03-05T12:00").await;
     let notes = office.notes(with("lyon")).await;
-    assert!(notes.starts_with("No run of ops/pay covers the time from Fri 2027-01-22 09:00"), "{notes}");
-    office.go_to("02-22T12:00").await;
+    let gap = "No run of ops/pay covers the time from Fri 2027-01-22 09:00";
+    assert!(notes.starts_with(gap) && notes.contains(" until Mon 2027-02-22 09:00"), "{notes}");
+    office.go_to("03-22T12:00").await;
     let notes = office.notes(with("lyons")).await;
     assert!(notes.contains("unfinished periods: lyon."), "{notes}");
     let office = Office(office.0.be_away_for(1).await);

@@ -16,7 +16,7 @@ pub(super) struct Mistake {
     at: UnixMillis,
     /// The feature level at that time.
     level: u32,
-    /// The item that it leaves out. Without one, it has slowed the timing down.
+    /// The item that it leaves out. Without one, it has slowed the timing down, or deleted the schedule.
     item: Option<&'static str>,
 }
 
@@ -31,6 +31,9 @@ impl Life {
         let Some(file) = self.files.get(act.schedule).filter(|file| self.minds_slips(file)) else {
             return Ok(());
         };
+        if act.pick % 7 == 1 && self.state().has(Feature::Periods) {
+            return self.delete_by_mistake(act.schedule);
+        }
         let (change, item) = if file.contains_key("each") && act.pick.is_multiple_of(2) {
             (("each", "p".to_owned()), Some("q"))
         } else if file.contains_key("every") {
@@ -45,6 +48,23 @@ impl Life {
         self.edit(act.schedule, &Options::from([change.clone()]))?;
         if self.files[act.schedule][change.0] == change.1 {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
+        }
+        Ok(())
+    }
+
+    /// Deletes a schedule, and gives up its work so far.
+    fn delete_by_mistake(&mut self, name: &'static str) -> Checked {
+        let all = self.schedules().filter(|it| it.key.declared().name == name);
+        let (names, pauses): (Vec<_>, Vec<_>) =
+            all.map(|it| (it.key.name.clone(), it.pause.is_some())).unzip();
+        // The API takes the deletion of a paused schedule for no mistake.
+        if self.mistakes().contains_key(name) || pauses.contains(&true) {
+            return Ok(());
+        }
+        if self.say(&format!("delete {name} dismiss=yes"))? {
+            let (at, level) = (self.clock(), self.state().feature_level());
+            names.iter().for_each(|name| self.effects().excuse(name, Window::new(UnixMillis(0), at)));
+            self.mistakes().insert(name, Mistake { at, level, item: None });
         }
         Ok(())
     }
@@ -64,7 +84,17 @@ impl Life {
             // The API finds this time in the audit.
             changes.insert("slip", second(at).to_string());
         }
-        self.edit(name, &changes)?;
+        let mut timed_by = None;
+        if self.named(name).is_some() {
+            self.edit(name, &changes)?;
+        } else {
+            let mut file = self.files[name].clone();
+            file.extend(changes.remove_entry("slip"));
+            self.declare("create", name, file)?;
+            timed_by = self.named(name).filter(|it| it.definition.chain.is_some());
+        }
+        // A schedule with a link has the instants that the head of its chain has had.
+        let head = timed_by.map(|it| self.state().timed_by(it).key.name.clone());
         // A former level keeps no record of the item, and finds no slip.
         let now = self.state().feature_level();
         if (item.is_some() && level < now) || now < self.last_level || !minds_slips {
@@ -77,6 +107,9 @@ impl Life {
         let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
         for (name, pause) in all.map(|it| (it.key.name.clone(), it.pause.clone())).collect::<Vec<_>>() {
             for at in instants_in(gap) {
+                if head.as_ref().is_some_and(|head| !self.effects().has_had(head, at)) {
+                    continue;
+                }
                 // A mistake upstream may have taken the instant from the whole list.
                 if let Some(is_paused) =
                     item.map_or(Some(false), |_| self.effects().pause_of_group(&group, at))

@@ -134,6 +134,11 @@ impl Effects {
         period.was_paused |= is_paused;
     }
 
+    /// Reports whether a schedule or a whole list has had an instant.
+    pub(crate) fn has_had(&self, name: &str, at: u64) -> bool {
+        self.periods.get(&(name.to_owned(), at)).is_some_and(|it| it.is_due || it.is_of_group)
+    }
+
     /// Notes that only Belfry's own hold has skipped an instant. That excuses no work, although the resume may.
     pub(crate) fn hold(&mut self, name: &str, at: u64) {
         let has_work = self.job_of(declared_name(name)) != Job::Current;
