@@ -66,7 +66,6 @@ impl Log {
             next_fire_at,
             calendars,
             pause,
-            slip: None,
         };
         self.change("editor", create);
         for definition in (1..=edits).map(sized) {
@@ -146,7 +145,6 @@ fn create() -> Action {
         next_fire_at: Some(UnixMillis(1_000_000)),
         calendars: Default::default(),
         pause: None,
-        slip: None,
     }
 }
 
@@ -293,7 +291,6 @@ impl Log {
                     next_fire_at,
                     calendars,
                     pause,
-                    slip: None,
                 },
             );
         }
@@ -355,16 +352,7 @@ fn noted_3_a_program_with_many_standing_schedules_pushes_out_no_edit_of_a_person
         let (next_fire_at, calendars, pause) = (None, Default::default(), None);
         log.change(
             "program",
-            Action::CreateSchedule {
-                key,
-                uid,
-                definition,
-                previous: None,
-                next_fire_at,
-                calendars,
-                pause,
-                slip: None,
-            },
+            Action::CreateSchedule { key, uid, definition, previous: None, next_fire_at, calendars, pause },
         );
     }
     log.retain(10_000);

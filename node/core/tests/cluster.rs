@@ -336,7 +336,6 @@ impl World {
             next_fire_at,
             calendars: Revision::default(),
             pause: None,
-            slip: None,
         });
         assert!(matches!(applied, Ok(_) | Err(Rejection::ScheduleExists { .. })), "{applied:?}");
     }

@@ -85,7 +85,6 @@ impl Life {
             next_fire_at,
             calendars,
             pause: None,
-            slip: None,
         });
     }
 

@@ -62,7 +62,6 @@ impl World {
                 next_fire_at: Some(UnixMillis(10 * MINUTE)),
                 calendars,
                 pause: None,
-                slip: None,
             },
         );
         world

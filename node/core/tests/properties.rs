@@ -178,7 +178,8 @@ fn action() -> impl Strategy<Value = Action> {
                     until: None,
                     kind: None,
                     skipped: 0, several: Vec::new(),
-                }), slip: None }
+                }),
+            }
         }),
         2 => (name(), declared_with_items(), expected(), any::<bool>(), slip()).prop_map(|(key, definition, expected, retime, slip)| {
             Action::UpdateSchedule {
@@ -465,7 +466,6 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
                 pause,
                 previous: None,
                 next_fire_at: Some(next),
-                slip: None,
             }
         }
         Action::UpdateSchedule { key, expected, definition, retime, slip, .. } => {
@@ -690,7 +690,6 @@ fn linked() -> impl Strategy<Value = Vec<Action>> {
                 next_fire_at: None,
                 calendars: Revision::default(),
                 pause: None,
-                slip: None,
             }
         };
         drawn.into_iter().enumerate().map(create).collect()

@@ -69,7 +69,6 @@ impl World {
             next_fire_at: Some(at(next)),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         };
         let Outcome::Schedule(schedule) = self.act(0, action) else { panic!("not created") };
         schedule.id
@@ -275,7 +274,6 @@ fn restore_3_items_and_backfills_share_no_key_with_those_of_the_former_cluster()
             next_fire_at: Some(at(TODAY + 100)),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         };
         world.act(TODAY + 20, action);
         let key = key("bill").with_item(item);

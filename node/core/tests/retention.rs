@@ -61,7 +61,6 @@ impl World {
                 next_fire_at: Some(UnixMillis(10)),
                 calendars: Default::default(),
                 pause: None,
-                slip: None,
             };
             self.apply(0, None, action);
         }

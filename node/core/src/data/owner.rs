@@ -417,6 +417,6 @@ impl Put {
             Retime::From(next) => next,
             Retime::Keep => None,
         };
-        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause, slip: None }
+        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause }
     }
 }

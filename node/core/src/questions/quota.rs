@@ -167,7 +167,6 @@ mod tests {
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision(0),
                 pause: None,
-                slip: None,
             };
             let demand = state.demand(&action);
             if quota.places(state, namespace, demand.bytes, demand.firing) == 0 {

@@ -22,9 +22,9 @@ impl Step<'_> {
     pub(super) fn apply_rule(&mut self, action: Action) -> Result<Outcome, Rejection> {
         let now = self.now;
         match action {
-            Action::CreateSchedule {
-                key, uid, definition, previous, next_fire_at, calendars, pause, ..
-            } => self.create_schedule(key, uid, definition, (previous, next_fire_at), calendars, pause),
+            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause } => {
+                self.create_schedule(key, uid, definition, (previous, next_fire_at), calendars, pause)
+            }
             Action::UpdateSchedule { key, expected, definition, retime, calendars, .. } => {
                 self.update_schedule(key, expected, definition, retime, calendars)
             }

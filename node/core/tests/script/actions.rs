@@ -42,7 +42,6 @@ impl World {
                 previous: instant(words.options.get("previous")),
                 next_fire_at: instant(words.options.get("next")),
                 calendars: revision("calendars"),
-                slip: slip(words),
                 pause: words.options.get("paused").map(|reason| Pause {
                     reason: (*reason).into(),
                     actor: "ops".into(),

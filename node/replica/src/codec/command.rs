@@ -82,7 +82,7 @@ impl CommandDecoder {
 
 fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
     match action {
-        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause, slip } => {
+        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause } => {
             let (definition, declared) = definitions.encode(definition).fields();
             let create = pb::CreateSchedule {
                 key: encode_key(key),
@@ -93,7 +93,6 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 first_period_ms: super::creation::encode_previous(*previous, *next_fire_at),
                 pause: pause.as_ref().map(encode_pause),
                 calendars_revision: calendars.0,
-                slip: slip.map(encode_slip),
             };
             Wire::CreateSchedule(create.encode_to_vec().into())
         }

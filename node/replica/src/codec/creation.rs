@@ -3,7 +3,6 @@
 use arcstr::ArcStr;
 use belfry_core::{Action, Revision, ScheduleKey, UnixMillis};
 
-use super::command::decode_slip;
 use super::definition::{DefinitionDecoder, Stored};
 use super::fields::Fields;
 use super::records::decode_pause;
@@ -17,7 +16,7 @@ pub(super) fn decode(
 ) -> Result<Action, CodecError> {
     let (mut key, mut uid, mut next_fire_at, mut pause, mut calendars) = (None, "", None, None, 0);
     let (mut definition, mut declared): (&[u8], &[u8]) = (&[], &[]);
-    let (mut period_ms, mut slip) = (0, None);
+    let mut period_ms = 0;
     let mut fields = Fields::of("CreateSchedule", message);
     while let Some(field) = fields.next()? {
         match field.number {
@@ -29,7 +28,6 @@ pub(super) fn decode(
             6 => calendars = field.unsigned()?,
             7 => declared = field.bytes()?,
             8 => period_ms = field.signed()?,
-            9 => slip = Some(decode_slip(field.message()?)),
             _ => {}
         }
     }
@@ -41,7 +39,6 @@ pub(super) fn decode(
         next_fire_at,
         calendars: Revision(calendars),
         pause,
-        slip,
     })
 }
 

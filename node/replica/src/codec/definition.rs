@@ -540,7 +540,6 @@ mod tests {
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision::default(),
                 pause: None,
-                slip: None,
             },
         );
         assert!(created.definition.declaration.former.is_some());

@@ -141,7 +141,6 @@ mod tests {
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause,
-            slip: None,
         }
     }
 
@@ -303,7 +302,6 @@ mod tests {
                     next_fire_at: Some(UnixMillis(10_000)),
                     calendars: Revision(2),
                     pause: None,
-                    slip: None,
                 },
             ),
             (10_000, Action::Fire(vec![detailed(10_000, Freeze::Open)])),
@@ -548,7 +546,6 @@ mod tests {
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause: None,
-            slip: None,
         };
         let begin = |run| {
             let begins = vec![Begin { run: RunId(run), attempt: AttemptNo(1) }];
@@ -663,7 +660,6 @@ mod tests {
                     next_fire_at,
                     calendars,
                     pause: None,
-                    slip: None,
                 },
                 131,
             ),

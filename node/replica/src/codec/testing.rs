@@ -169,16 +169,7 @@ fn fired(schedules: u64, minutes: i64, definition: &Arc<Definition>, freeze: Fre
         let (calendars, pause) = Default::default();
         apply(
             at(0),
-            Action::CreateSchedule {
-                key,
-                uid,
-                definition,
-                previous: None,
-                next_fire_at,
-                calendars,
-                pause,
-                slip: None,
-            },
+            Action::CreateSchedule { key, uid, definition, previous: None, next_fire_at, calendars, pause },
         );
     }
     for minute in 1..=minutes {

@@ -116,7 +116,6 @@ mod tests {
             next_fire_at: None,
             calendars: Revision(0),
             pause: None,
-            slip: None,
         };
         let (room, mut state) =
             (Room::new(Quota { memory_bytes: 1 << 20, ..Quota::NONE }, 0), State::default());

@@ -274,7 +274,6 @@ pub(super) mod tests {
             next_fire_at: Some(NOW.plus(3600 * SECOND)),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         });
         let trigger = Action::TriggerSchedule {
             ignores_freeze: false,

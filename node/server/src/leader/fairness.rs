@@ -97,7 +97,6 @@ impl World {
             definition: defined(declared),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         });
     }
 

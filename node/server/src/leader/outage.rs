@@ -84,7 +84,6 @@ mod tests {
             next_fire_at: Some(at(3600)),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         };
         apply(&mut state, at(0), creation);
         assert_eq!(Outage::before(&state, at(3599)), None);

@@ -166,7 +166,6 @@ mod tests {
             next_fire_at: None,
             calendars: belfry_core::Revision::default(),
             pause: None,
-            slip: None,
         };
         for (index, action) in (98..).zip([Action::RaiseFeatureLevel(7), downstream]) {
             let command = Command { now: NOW, request: None, note: None, action };

@@ -192,7 +192,6 @@ mod tests {
                 next_fire_at: Some(UnixMillis(1000)),
                 calendars: Revision::default(),
                 pause: None,
-                slip: None,
             };
             ledger.apply(0, create);
             let first = ledger.fire(1000);

@@ -635,7 +635,6 @@ mod tests {
                 next_fire_at: Some(UnixMillis(next)),
                 calendars: Revision::default(),
                 pause: None,
-                slip: None,
             };
             let command = Command { now: UnixMillis(0), request: None, note: None, action };
             state.apply(belfry_core::LogPosition { term: 1, index }, command);

@@ -149,7 +149,6 @@ mod tests {
             next_fire_at: Some(next),
             calendars: Default::default(),
             pause: None,
-            slip: None,
         };
         apply(&mut state, 1, action);
         state
@@ -217,7 +216,6 @@ mod tests {
             next_fire_at: Some(wrong),
             calendars: Revision(1),
             pause: None,
-            slip: None,
         };
         apply(&mut state, 2, action);
         let (rezoned, _) = moved(&state, &Timings::default(), NOW, ScheduleId::default());

@@ -112,7 +112,6 @@ mod tests {
                 next_fire_at: Some(minute(1)),
                 calendars: Default::default(),
                 pause: None,
-                slip: None,
             };
             apply(&mut state, 1, minute(0), action);
         }

@@ -132,7 +132,6 @@ mod tests {
                 next_fire_at,
                 calendars,
                 pause: None,
-                slip: None,
             },
         );
         let fires = vec![Fire::new(ScheduleId(1), Generation(1), Some(UnixMillis(120_000)))];

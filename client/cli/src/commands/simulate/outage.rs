@@ -131,7 +131,6 @@ impl Outage {
             next_fire_at,
             calendars: Revision::default(),
             pause: None,
-            slip: None,
         };
         let Outcome::Schedule(created) = self.cluster.try_apply(creation).map_err(refused)? else {
             unreachable!("a creation answers with its schedule")

@@ -29,7 +29,7 @@ impl Step<'_> {
         let is_full = others.len() >= if self.state.is_before_11() { 1 } else { OPEN_MAX };
         let shared = others.pop_if(|_| is_full);
         for other in &others {
-            self.add_windows(*other, Windows { renewed: windows.renewed.clone(), ..Windows::default() });
+            self.add_windows(*other, Windows::default());
             windows.remove(self.state.windows_of(*other));
         }
         for other in others {
@@ -244,9 +244,14 @@ impl State {
         stale.sort_unstable();
         stale.dedup_by(|next, last| next.start < last.end);
         stale.truncate(WINDOWS_MAX);
+        let owed: Vec<_> = owed.take(WINDOWS_MAX).collect();
+        // KEY-1: the wish for new keys ends with the time that it was about.
         let mut renewed = joined(windows.renewed);
+        let mut gone = renewed.clone();
+        owed.iter().for_each(|window| cut_out(&mut gone, *window));
+        gone.into_iter().for_each(|window| cut_out(&mut renewed, window));
         renewed.truncate(WINDOWS_MAX);
-        Windows { owed: owed.take(WINDOWS_MAX).collect(), stale, renewed }
+        Windows { owed, stale, renewed }
     }
 
     fn count_runs(&self, schedule: &Schedule, windows: &Windows) -> u64 {

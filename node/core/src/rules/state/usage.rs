@@ -266,7 +266,6 @@ mod tests {
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision(0),
                 pause: None,
-                slip: None,
             };
             apply(&mut state, 0, create);
             state.schedule_named(&key).unwrap().clone()

@@ -80,7 +80,6 @@ fn create_with(name: &str, payload: Vec<u8>) -> Command {
         next_fire_at: Some(UnixMillis(60_000)),
         calendars: Default::default(),
         pause: None,
-        slip: None,
     };
     Command { request: Some(RequestKey { id: name.into(), fingerprint: 1 }), ..command(action) }
 }

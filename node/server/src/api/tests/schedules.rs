@@ -497,7 +497,6 @@ async fn store(alone: &Alone, rules: Vec<pb::rule::Rule>) -> UnixMillis {
         next_fire_at: Some(due),
         calendars: Default::default(),
         pause: None,
-        slip: None,
     };
     let command = Command { now, request: None, note: None, action };
     alone.node.replica().propose(&command).await.unwrap().1.outcome.unwrap();

@@ -157,7 +157,7 @@ impl Life {
     }
 
     /// Creates or updates a schedule, as the API would.
-    pub(super) fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
+    fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
         make_valid(&mut file);
         let stored = self.named(name).map(|it| it.key.name.to_string());
         // An old process knows only the first name.
@@ -169,8 +169,7 @@ impl Life {
         if verb == "update" {
             line += " by=ops";
         } else if self.state().has(Feature::Periods) && !file.contains_key("delay") {
-            let until = file.get("slip").and_then(|since| since.parse().ok()).unwrap_or(self.now);
-            line.extend(previous_instant(&file, until).map(|at| format!(" previous={at}")));
+            line.extend(previous_instant(&file, self.now).map(|at| format!(" previous={at}")));
         }
         if self.say(&line)? {
             // A slip belongs to one edit.
