@@ -14,7 +14,7 @@ use belfry_core::change::Note;
 use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, Fire, FireGroup, Freeze, LeaseLoss, Outcome,
-    Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, Slip, TriggerOverlap,
+    Previous, Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, Slip, TriggerOverlap,
 };
 use belfry_core::coverage::Window;
 use belfry_core::definition::{
@@ -164,12 +164,12 @@ fn action() -> impl Strategy<Value = Action> {
     let token = || (1..30u64).prop_map(FencingToken);
     let expected = || prop::option::weighted(0.1, (1..100u64).prop_map(Revision));
     prop_oneof![
-        2 => (name(), declared_with_items(), any::<bool>()).prop_map(|(key, definition, paused)| {
+        2 => (name(), declared_with_items(), any::<bool>(), slip()).prop_map(|(key, definition, paused, slip)| {
             Action::CreateSchedule {
                 key,
                 uid: "uid".into(),
                 definition,
-                previous: None, next_fire_at: None,
+                previous: slip.map(Previous::OfNamesake), next_fire_at: None,
                 calendars: Revision::default(),
                 pause: paused.then(|| Pause {
                     reason: "r".into(),
@@ -456,7 +456,7 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
             }
             None => Action::ChangeRoster(change),
         },
-        Action::CreateSchedule { key, uid, definition, pause, .. } => {
+        Action::CreateSchedule { key, uid, definition, pause, previous, .. } => {
             let calendars = calendars_of(state, &definition);
             Action::CreateSchedule {
                 key,
@@ -464,7 +464,7 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
                 definition,
                 calendars,
                 pause,
-                previous: None,
+                previous,
                 next_fire_at: Some(next),
             }
         }

@@ -14,7 +14,7 @@ use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
 use jiff::civil::Date;
 
 use crate::items::listed;
-use crate::{names, steps};
+use crate::{names, returns, steps};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -35,7 +35,7 @@ const COMPARED: usize = 16;
 /// The most deleted schedules of one name that are read to find its last instant.
 const NAMESAKES_READ_MAX: usize = 8;
 
-/// A slower timing or a deletion that is taken back within this time counts as a mistake. A later return may be that of a season.
+/// A slower timing that is taken back within this time counts as a mistake. A later return may be that of a season.
 const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
 
 /// The effects of a new timing on the periods of a schedule.
@@ -54,11 +54,13 @@ pub struct Before {
     pub key: ScheduleKey,
     /// The definition that has its timing. That is an upstream schedule's, if it takes its instants from one.
     pub definition: Arc<Definition>,
-    is_deleted: bool,
-    /// It takes its instants from upstream, and is created again with the same link.
-    pub is_link: bool,
-    /// Its owner was deleted, as when a service goes back to its old timer.
-    has_lost_owner: bool,
+    deleted_at: Option<UnixMillis>,
+    /// It is deleted, and the time after its last window is left to nobody: no window joins it, and no other timer has it.
+    leaves_gap: bool,
+    /// It is deleted, and the new schedule goes on from it (RETURN-1).
+    is_continued: bool,
+    /// The first window of a new schedule begins at the due time before it. Below feature level 11 it begins at the creation.
+    has_whole_periods: bool,
     /// The newest instant that has had a row.
     last: Option<UnixMillis>,
     /// The end of the last window, or else the creation.
@@ -108,20 +110,20 @@ pub struct After<'a> {
 }
 
 impl Before {
-    /// Reads the schedule with this name, or else its predecessor.
+    /// Reads the schedule with this name, or else the last deleted one.
     pub fn of(state: &State, key: &ScheduleKey) -> Option<Self> {
-        let (present, deleted) = (state.schedule_named(key), predecessor(state, key));
-        let schedule = present.or(deleted)?;
+        let present = state.schedule_named(key);
+        let mut deleted = state.deleted_named(key).take(NAMESAKES_READ_MAX).peekable();
+        let schedule = present.or(deleted.peek().copied())?;
         let fired = present.filter(|it| it.handed_until > it.created_at);
-        let fired = fired.or(deleted.filter(|it| it.handed_until > it.first_window_at));
+        let fired = fired.or_else(|| deleted.find(|it| it.handed_until > it.first_window_at));
         Some(Self {
             key: key.clone(),
             definition: state.timed_by(schedule).definition.clone(),
-            is_deleted: schedule.is_deleted(),
-            is_link: false,
-            has_lost_owner: state
-                .claimant(schedule)
-                .is_some_and(|name| state.owner(&ScheduleKey::new(key.namespace.clone(), name)).is_none()),
+            deleted_at: schedule.deleted_at(),
+            leaves_gap: false,
+            is_continued: false,
+            has_whole_periods: state.has(Feature::Periods),
             last: fired.map(|it| it.handed_until),
             handed_until: schedule.handed_until.max(schedule.created_at),
             next: state.next_instant(schedule),
@@ -135,8 +137,8 @@ impl Before {
     }
 
     /// Reads the schedule whose timing `new` replaces. `None` if the timing stays.
-    pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
-        let Some(schedule) = state.schedule_named(key) else { return Self::of_return(state, key, new) };
+    pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition, now: UnixMillis) -> Option<Self> {
+        let Some(schedule) = state.schedule_named(key) else { return Self::of_return(state, key, new, now) };
         // A process that has a job switched off may declare it without its settings.
         let was_off = state.ownership(schedule).is_some() && belfry_core::owner::is_off(&schedule.definition);
         let owes = keeps_owing(new) && (was_off || keeps_owing(&schedule.definition));
@@ -169,20 +171,21 @@ impl Before {
         })
     }
 
-    /// Reads the deleted schedule whose name `new` takes. People delete and create a schedule in order to edit it.
-    fn of_return(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
-        let (mut before, deleted) = (Self::of(state, key)?, predecessor(state, key)?);
-        if !state.has(Feature::Periods) {
-            return Some(before);
-        }
-        let was_wanted = deleted.pause.is_none() && !deleted.is_exhausted() && !before.has_lost_owner;
-        before.owes = was_wanted && keeps_owing(&deleted.definition) && keeps_owing(new);
-        before.second = Second::LeftOut;
-        let link = new.timing_upstream().filter(|it| deleted.definition.timing_upstream() == Some(it));
-        if let Some(upstream) = link.and_then(|name| state.beside(key, name)) {
-            (before.definition, before.is_link) = (state.timed_by(upstream).definition.clone(), true);
-        }
-        Some(before)
+    /// Reads the deleted schedule whose name `new` takes.
+    fn of_return(state: &State, key: &ScheduleKey, new: &Definition, now: UnixMillis) -> Option<Self> {
+        let deleted = state.deleted_named(key).next()?;
+        let is_continued = returns::continued(state, key, now).is_some();
+        Some(Self {
+            second: if state.has(Feature::Periods) && !deleted.is_exhausted() {
+                Second::LeftOut
+            } else {
+                Second::Fires
+            },
+            leaves_gap: !is_continued && !returns::has_lost_owner(state, deleted),
+            is_continued,
+            owes: is_continued && returns::owes_gap(deleted, new),
+            ..Self::of(state, key)?
+        })
     }
 
     /// Compares the new timing with the former ones, which `compile` reads.
@@ -218,22 +221,29 @@ impl Before {
         budget: &mut Budget,
     ) -> Effects {
         let Some(gap_ms) = shortest_gap(after.timing, now, budget) else { return Effects::default() };
+        let is_deleted = self.deleted_at.is_some();
+        let mut former_up_to =
+            |at: UnixMillis| budget.previous(former?, at.next().0).ok().flatten().map(UnixMillis);
+        // After an edit or a change of its calendars, the timing of a deleted schedule no longer tells what was to come.
+        let was_planned = !is_deleted || self.last.is_none_or(|last| former_up_to(last) == Some(last));
+        let due_before_deletion = self.deleted_at.and_then(former_up_to);
+        let has_holidays = self.definition.timing.moves || after.definition.timing.moves;
         let pace = Pace {
             gap_ms,
             zone: after.timing.time_zone().cloned().unwrap_or_else(TimeZone::utc),
-            has_new_rules: !self.is_link && self.definition.timing != after.definition.timing,
-            has_holidays: self.definition.timing.moves || after.definition.timing.moves,
+            has_new_rules: self.definition.timing != after.definition.timing
+                || !(was_planned || has_holidays),
+            has_holidays,
         };
         let former_gap_ms = former.and_then(|former| shortest_gap(former, now, budget)).unwrap_or(gap_ms);
         let keeps_pace = |former_ms: i64| 2 * gap_ms.max(former_ms) < 3 * gap_ms.min(former_ms);
         let mut former_after = |at: UnixMillis| budget.next(former?, at.0).ok().flatten().map(UnixMillis);
         let (mut next, mut left_since) = (self.next, self.undoes_edit_of);
-        if self.is_deleted {
-            let is_recent = |missed: UnixMillis| (0..=MISTAKE_WITHIN_MS).contains(&(now.0 - missed.0));
-            let is_back = self.owes
-                && keeps_pace(former_gap_ms)
-                && former_after(self.handed_until).is_some_and(is_recent);
-            (next, left_since) = (former_after(now), is_back.then_some(self.handed_until));
+        if let Some(deleted_at) = self.deleted_at {
+            let has_missed = former_after(deleted_at).is_some_and(|missed| missed <= now);
+            left_since = (self.owes && has_missed && keeps_pace(former_gap_ms))
+                .then(|| due_before_deletion.unwrap_or(deleted_at));
+            next = former_after(now);
         }
         if let Some(effects) =
             left_since.and_then(|at| self.undone(at, after, former_gap_ms, &pace, now, budget))
@@ -245,22 +255,24 @@ impl Before {
         // A typing error that is corrected before it fires must hide no move, so its own instants do not count.
         let before_typo = self.last_fired.filter(|it| keeps_pace(it.gap_ms) && !keeps_pace(former_gap_ms));
         let planned = next.filter(|_| before_typo.is_none());
+        let expected = planned.filter(|_| was_planned);
         let counts_runs =
             gap_ms >= HOUR_MS || self.second != Second::Fires || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
-        if planned == Some(after.next) {
+        if expected == Some(after.next) {
             effects.slip = self.doubles_next.then_some(Slip::Doubles);
         } else if (keeps_pace(former_gap_ms) || before_typo.is_some()) && counts_runs {
             // An instant that is due gets its row before the edit.
             let lost = before_typo.map_or(planned.filter(|next| *next > now), |beat| beat.next);
+            let lost = lost.filter(|_| !is_deleted || self.is_continued);
             // A timing that still has the last instant has not moved it. A further one near it is meant.
             let is_added = pace.has_new_rules && self.last.is_some_and(|last| up_to(last) == Some(last));
-            let doubled = if is_added { None } else { self.doubled(planned, after.next, &pace) };
+            let doubled = if is_added { None } else { self.doubled(expected, after.next, &pace) };
             effects = doubled.or_else(|| self.dropped(lost?, after, up_to(now), &pace)).unwrap_or_default();
         }
-        // With a slip, the windows join. Below feature level 11, a first window begins at the creation.
-        if self.is_deleted && effects.slip.is_none() {
-            let start = up_to(now).filter(|_| self.second == Second::LeftOut).unwrap_or(now);
+        // With a slip, the windows join.
+        if self.leaves_gap && effects.slip.is_none() {
+            let start = up_to(now).filter(|_| self.has_whole_periods).unwrap_or(now);
             effects.notes.splice(..0, self.uncovered(start, after, &pace));
         }
         effects
@@ -292,14 +304,12 @@ impl Before {
         let first = next(since).filter(|first| *first <= now)?;
         let note =
             format!("{} has had no run of its own for the instants from {} on.", self.key, pace.show(first));
-        Some(self.left_out(note, since))
+        Some(self.left_out(&note, since, (first, now)))
     }
 
     /// The effects if instants after `since` have passed without a run, and are owed for that.
-    fn left_out(&self, note: String, since: UnixMillis) -> Effects {
-        let repair = steps::repair(&names::schedule_name(&self.key), "").command;
-        let note = format!("{note} That work is owed until you repair or dismiss it: `{repair}`.");
-        Effects { notes: vec![note], slip: Some(Slip::LeavesOut(since)) }
+    fn left_out(&self, note: &str, since: UnixMillis, instants: (UnixMillis, UnixMillis)) -> Effects {
+        Effects { notes: vec![owed_note(note, &self.key, instants)], slip: Some(Slip::LeavesOut(since)) }
     }
 
     /// The effects if `next` falls into a period that has had its run already. `planned` was to fire next.
@@ -348,7 +358,7 @@ impl Before {
             Some(passed) if passed > self.handed_until && !had_run(passed) => {
                 let note = format!("{no_run}: it moves to {}, which has passed.", pace.show(passed));
                 if self.owes {
-                    return Some(self.left_out(note, UnixMillis(passed.0 - 1)));
+                    return Some(self.left_out(&note, UnixMillis(passed.0 - 1), (passed, passed)));
                 }
                 let backfill = steps::backfill(&names::schedule_name(&self.key), (passed, passed), "");
                 format!("{note} {covered} For a run of its own: `{backfill}`.")
@@ -365,13 +375,13 @@ impl Before {
     fn uncovered(&self, start: UnixMillis, after: After<'_>, pace: &Pace) -> Option<String> {
         let new = after.definition;
         let needs_all_time = new.each.is_some()
-            || new.liveness.owes == Owes::Each
+            || new.liveness.owes != Owes::Latest
             || new.policies.window == WindowPolicy::SinceSuccess;
         let (flag, hint) = match new.policies.window {
             WindowPolicy::SinceSuccess => (" --partial", ""),
             _may_ignore_it => ("", " Add --partial if the job reads its window."),
         };
-        (start > self.handed_until && needs_all_time && !self.has_lost_owner).then(|| {
+        (start > self.handed_until && needs_all_time).then(|| {
             format!(
                 "No run of {} covers the time from {} until {}, between the last window of the deleted schedule of this name and the first of the new one. Unless another timer has done that work, give this after its first instant: `{}`.{hint}",
                 self.key,
@@ -383,10 +393,10 @@ impl Before {
     }
 }
 
-/// The last deleted schedule of a name that has had an instant, or else the last one at all.
-fn predecessor<'a>(state: &'a State, key: &'a ScheduleKey) -> Option<&'a Schedule> {
-    let deleted = || state.deleted_named(key).take(NAMESAKES_READ_MAX);
-    deleted().find(|it| it.handed_until > it.first_window_at).or_else(|| deleted().next())
+/// Adds the way to repair some instants to a sentence about them. It names a range, because a later success may overtake them.
+pub(crate) fn owed_note(note: &str, key: &ScheduleKey, instants: (UnixMillis, UnixMillis)) -> String {
+    let repair = steps::repair_within(&names::schedule_name(key), instants, "").command;
+    format!("{note} That work is owed until you repair or dismiss it: `{repair}`.")
 }
 
 /// The length of the periods of a timing.
@@ -434,7 +444,7 @@ impl Pace {
 }
 
 /// Reports whether an instant that an edit leaves out is owed. Under `since-success` the next run takes it in, unless each must run.
-fn keeps_owing(definition: &Definition) -> bool {
+pub(crate) fn keeps_owing(definition: &Definition) -> bool {
     match definition.liveness.owes {
         Owes::Each => true,
         Owes::Unstated => definition.policies.window != WindowPolicy::SinceSuccess,
@@ -591,9 +601,10 @@ mod tests {
         let before = Before {
             key: ScheduleKey::new("fin", "close"),
             definition,
-            is_deleted: false,
-            is_link: false,
-            has_lost_owner: false,
+            deleted_at: None,
+            leaves_gap: false,
+            is_continued: false,
+            has_whole_periods: true,
             last: Some(last),
             handed_until: last,
             next: former.next(now).map(UnixMillis),

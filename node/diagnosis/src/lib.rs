@@ -51,6 +51,7 @@ pub mod repair;
 pub mod repair_status;
 pub mod repairable;
 pub mod report;
+pub mod returns;
 pub mod run;
 pub mod run_notices;
 pub mod schedule;

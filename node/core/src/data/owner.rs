@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 
-use crate::data::command::{Action, Retime, Slip};
+use crate::data::command::{Action, Previous, Retime, Slip};
 use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::ITEMS_MAX;
@@ -417,6 +417,7 @@ impl Put {
             Retime::From(next) => next,
             Retime::Keep => None,
         };
+        let previous = previous.map(Previous::At);
         Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause }
     }
 }

@@ -94,7 +94,7 @@ impl State {
         {
             say("API-1", format!("schedule {id} cannot be found by its name"));
         }
-        if deleted && slot.rows == 0 && !self.is_answer(Subject::Schedule(id)) {
+        if deleted && !self.is_still_named(id) {
             say("LEDGER-1", format!("schedule {id} is deleted, and kept for nothing"));
         }
         if schedule.is_retired() && schedule.next_fire_at.is_some() {

@@ -1,7 +1,7 @@
 //! The rule for each action.
 
 use crate::data::backfill::BackfillVerb;
-use crate::data::command::{Action, Outcome, Rejection};
+use crate::data::command::{Action, Outcome, Previous, Rejection};
 use crate::data::coverage::Window;
 use crate::data::feature::Feature;
 use crate::data::object::ObjectName;
@@ -23,6 +23,7 @@ impl Step<'_> {
         let now = self.now;
         match action {
             Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause } => {
+                let previous = previous.and_then(Previous::at);
                 self.create_schedule(key, uid, definition, (previous, next_fire_at), calendars, pause)
             }
             Action::UpdateSchedule { key, expected, definition, retime, calendars, .. } => {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillScope, BackfillVerb, LastInstants};
 use belfry_core::channel::Amendment;
 use belfry_core::command::{
-    Action, Begin, BeginGroup, Completion, Fire, FireGroup, Freeze, LeaseLoss, Prune, ResumeMissed, Retime,
-    Retimed, Retryable, Slip, TriggerOverlap,
+    Action, Begin, BeginGroup, Completion, Fire, FireGroup, Freeze, LeaseLoss, Previous, Prune, ResumeMissed,
+    Retime, Retimed, Retryable, Slip, TriggerOverlap,
 };
 use belfry_core::coverage::Window;
 use belfry_core::each::RosterChange;
@@ -39,7 +39,9 @@ impl World {
                 key: key(name),
                 uid: format!("uid-{name}-{}", self.index).into(),
                 definition: Arc::new(with_items(definition(words), words)),
-                previous: instant(words.options.get("previous")),
+                previous: slip(words)
+                    .map(Previous::OfNamesake)
+                    .or(instant(words.options.get("previous")).map(Previous::At)),
                 next_fire_at: instant(words.options.get("next")),
                 calendars: revision("calendars"),
                 pause: words.options.get("paused").map(|reason| Pause {

@@ -3,7 +3,7 @@
 use arcstr::ArcStr;
 use belfry_core::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::command::{
-    Action, Command, LeaseLoss, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, Slip,
+    Action, Command, LeaseLoss, Previous, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, Slip,
     TriggerOverlap,
 };
 use belfry_core::coverage::Window;
@@ -90,7 +90,11 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 definition,
                 declared,
                 next_fire_unix_ms: next_fire_at.map(|at| at.0),
-                first_period_ms: super::creation::encode_previous(*previous, *next_fire_at),
+                first_period_ms: super::creation::encode_previous(
+                    previous.and_then(Previous::at),
+                    *next_fire_at,
+                ),
+                slip: previous.and_then(Previous::slip).map(encode_slip),
                 pause: pause.as_ref().map(encode_pause),
                 calendars_revision: calendars.0,
             };

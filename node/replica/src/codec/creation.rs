@@ -1,8 +1,10 @@
 //! Reads the creation of a schedule in place. Every node reads one for each item of a batch.
 
 use arcstr::ArcStr;
+use belfry_core::command::Previous;
 use belfry_core::{Action, Revision, ScheduleKey, UnixMillis};
 
+use super::command::decode_slip;
 use super::definition::{DefinitionDecoder, Stored};
 use super::fields::Fields;
 use super::records::decode_pause;
@@ -16,7 +18,7 @@ pub(super) fn decode(
 ) -> Result<Action, CodecError> {
     let (mut key, mut uid, mut next_fire_at, mut pause, mut calendars) = (None, "", None, None, 0);
     let (mut definition, mut declared): (&[u8], &[u8]) = (&[], &[]);
-    let mut period_ms = 0;
+    let (mut period_ms, mut slip) = (0, None);
     let mut fields = Fields::of("CreateSchedule", message);
     while let Some(field) = fields.next()? {
         match field.number {
@@ -28,6 +30,7 @@ pub(super) fn decode(
             6 => calendars = field.unsigned()?,
             7 => declared = field.bytes()?,
             8 => period_ms = field.signed()?,
+            9 => slip = Some(Previous::OfNamesake(decode_slip(field.message()?))),
             _ => {}
         }
     }
@@ -35,7 +38,7 @@ pub(super) fn decode(
         key: required(key, "Command", "key")?,
         uid: uid.into(),
         definition: definitions.decode(&Stored::of(definition, declared))?,
-        previous: decode_previous(period_ms, next_fire_at),
+        previous: slip.or(decode_previous(period_ms, next_fire_at).map(Previous::At)),
         next_fire_at,
         calendars: Revision(calendars),
         pause,

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use belfry_core::account::Right;
-use belfry_core::command::{RequestKey, Retime, Slip};
+use belfry_core::command::{Previous, RequestKey, Retime, Slip};
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
 use belfry_core::{
     Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
 };
+use belfry_diagnosis::returns;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
@@ -243,18 +244,24 @@ impl Api {
     /// Creates the command for a creation.
     pub(super) fn creation_command(&self, creation: Creation) -> Result<(Permit, Command), ApiError> {
         let (now, first, calendars) = self.first_of(&creation)?;
-        let Start { previous, next_fire_at, slip } = self.start_of(&creation, first, now)?;
+        let start = match self.start_after_namesake(&creation, first, now)? {
+            Some(start) => start,
+            None => self.start_alone(&creation.key, &creation.definition.timing, first)?,
+        };
+        let Start { previous, next_fire_at, slip } = start;
+        let previous = slip.map(Previous::OfNamesake).or(previous.map(Previous::At));
         let Creation { permit, key, definition, pause, request, .. } = creation;
         let pause = pause.map(|pause| Pause { actor: permit.signed(&pause.actor), ..pause });
         let uid = crate::random::ulid().into();
         let action =
-            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause, slip };
+            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause };
         Ok((permit, Command { now, request, note: None, action }))
     }
 
     async fn validated_creation(&self, creation: Creation) -> Result<pb::Schedule, ApiError> {
         let (now, first, _) = self.first_of(&creation)?;
-        let Start { next_fire_at, .. } = self.start_of(&creation, first, now)?;
+        let next_fire_at =
+            self.start_after_namesake(&creation, first, now)?.map_or(first, |it| it.next_fire_at);
         let Creation { permit, key, definition, pause, assumed, assumed_schedules, .. } = creation;
         self.barrier(&permit, Freshness::Linearizable).await?;
         if let Some(rejection) = self.0.replica.read(|state| has_no_place(state, &key)) {
@@ -288,45 +295,51 @@ impl Api {
     }
 
     /// A schedule that takes over from another scheduler has been told its last instant, so no deleted one counts.
-    fn start_of(
+    fn start_after_namesake(
         &self,
         creation: &Creation,
         first: Option<UnixMillis>,
         now: UnixMillis,
-    ) -> Result<Start, ApiError> {
-        let Creation { key, definition, assumed, past, .. } = creation;
-        if let Past::MissedAfter(_) = past {
-            return self.start_alone(key, &definition.timing, first);
+    ) -> Result<Option<Start>, ApiError> {
+        match creation.past {
+            Past::MissedAfter(_) => Ok(None),
+            Past::Refused | Past::RunsAtOnce => {
+                self.start_of_return(&creation.key, &creation.definition, first, &creation.assumed, now)
+            }
         }
-        self.start(key, definition, first, assumed, now)
     }
 
-    /// The start of a new schedule whose timing has `first` next. It goes on from a deleted one of its name, as an edit would.
-    pub(super) fn start(
+    /// The start of a new schedule that goes on from a deleted one of its name (RETURN-1). Its timing has `first` next.
+    pub(super) fn start_of_return(
         &self,
         key: &ScheduleKey,
         definition: &Definition,
         first: Option<UnixMillis>,
         assumed: &Assumed,
         now: UnixMillis,
-    ) -> Result<Start, ApiError> {
-        let last_end = |state: &State| Some(state.deleted_named(key).next()?.handed_until);
-        if !definition.timing.is_one_off
-            && let Some(previous) = self.0.replica.read(last_end)
-            && let Some(slip) =
-                self.timing_effects(key, definition, Retime::From(first), assumed, now).and_then(|it| it.slip)
-        {
-            let next_fire_at = match slip {
-                Slip::Skips(second) => self.next_after(key, &definition.timing, second, assumed)?.0,
-                Slip::LeavesOut(_) | Slip::Doubles => first,
-            };
-            return Ok(Start { previous: Some(previous), next_fire_at, slip: Some(slip) });
+    ) -> Result<Option<Start>, ApiError> {
+        if definition.timing.is_one_off {
+            return Ok(None);
         }
-        self.start_alone(key, &definition.timing, first)
+        let read = |state: &State| {
+            Some((
+                state.deleted_named(key).next()?.handed_until,
+                returns::continued(state, key, now).is_some(),
+            ))
+        };
+        let Some((previous, is_continued)) = self.0.replica.read(read) else { return Ok(None) };
+        let slip =
+            self.timing_effects(key, definition, Retime::From(first), assumed, now).and_then(|it| it.slip);
+        let next_fire_at = match slip {
+            None if !is_continued => return Ok(None),
+            Some(Slip::Skips(second)) => self.next_after(key, &definition.timing, second, assumed)?.0,
+            Some(Slip::LeavesOut(_) | Slip::Doubles) | None => first,
+        };
+        Ok(Some(Start { previous: Some(previous), next_fire_at, slip }))
     }
 
     /// The start of a schedule whose first window begins at the due time before its first one.
-    fn start_alone(
+    pub(super) fn start_alone(
         &self,
         key: &ScheduleKey,
         timing: &Timing,

@@ -9,6 +9,7 @@ use belfry_core::command::{Retime, Slip};
 use belfry_core::{Definition, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::calendar_change::CalendarChange;
 use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, kept_items};
+use belfry_diagnosis::returns;
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Calendar, Comparison};
 use tokio::time::Instant;
@@ -80,11 +81,12 @@ impl Api {
         assumed: &Assumed,
         now: UnixMillis,
     ) -> Option<Effects> {
-        let Retime::From(next) = retime else { return None };
-        let mut before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
-        let timing =
-            self.timing_assuming(key, if before.is_link { &before.definition } else { definition }, assumed)?;
-        let next = if before.is_link { timing.next(now.0).map(UnixMillis) } else { next }?;
+        if definition.timing_upstream().is_some() {
+            return self.0.replica.read(|state| returns::of_link(state, key, definition, now));
+        }
+        let Retime::From(Some(next)) = retime else { return None };
+        let mut before = self.0.replica.read(|state| Before::of_edit(state, key, definition, now))?;
+        let timing = self.timing_assuming(key, definition, assumed)?;
         let former = self.timing_assuming(key, &before.definition, &Assumed::new());
         let after = After { definition, timing: &timing, next };
         let compile = |former: &Definition| self.timing_assuming(key, former, assumed);

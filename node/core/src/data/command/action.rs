@@ -33,15 +33,13 @@ pub enum Action {
         /// The user's declaration.
         definition: Arc<Definition>,
         /// The due time before the first one, where the first window begins. Feature level 11.
-        previous: Option<UnixMillis>,
+        previous: Option<Previous>,
         /// First instant after `now`. From feature level 7 on, that of a one-off may have passed.
         next_fire_at: Option<UnixMillis>,
         /// The newest revision of the calendars that the instant was computed with.
         calendars: Revision,
         /// A pause from the beginning: nothing fires before somebody has looked at the schedule.
         pause: Option<Pause>,
-        /// The periods since a deleted schedule of its name that are left out or doubled. Feature level 11.
-        slip: Option<Slip>,
     },
     /// Replaces a schedule's definition.
     UpdateSchedule {
@@ -392,6 +390,27 @@ pub enum TriggerOverlap {
     Allow = 2,
     /// The trigger is refused.
     Refuse = 3,
+}
+
+/// The due time before the first one of a new schedule.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Previous {
+    /// A due time of its own timing.
+    At(UnixMillis),
+    /// The last due time of a deleted schedule of its name, with the periods that are left out or doubled since.
+    OfNamesake(Slip),
+}
+
+impl Previous {
+    /// The time, if the command names it.
+    pub fn at(self) -> Option<UnixMillis> {
+        if let Self::At(at) = self { Some(at) } else { None }
+    }
+
+    /// The slip, if there is one.
+    pub fn slip(self) -> Option<Slip> {
+        if let Self::OfNamesake(slip) = self { Some(slip) } else { None }
+    }
 }
 
 /// The periods that a new timing leaves out or doubles. Only its proposer can compare timings. Feature level 10.

@@ -10,7 +10,7 @@ mod rejection;
 use crate::data::change::{Change, Note};
 use crate::data::ids::{DrawnId, UnixMillis};
 
-pub use action::{Action, ResumeMissed, Retime, Slip, TriggerOverlap};
+pub use action::{Action, Previous, ResumeMissed, Retime, Slip, TriggerOverlap};
 pub use batches::{
     Begin, BeginGroup, Completion, Fire, FireGroup, Freeze, LeaseLoss, Prune, Retimed, Retryable, Rezoned,
 };

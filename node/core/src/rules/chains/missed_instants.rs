@@ -49,16 +49,21 @@ impl Step<'_> {
 
     /// Gives a new schedule and its items the upstream instants after a time. Those that have no row yet come as any other (SLIP-1).
     pub(crate) fn miss_instants_after(&mut self, id: ScheduleId, since: UnixMillis) {
-        let all: Vec<_> = self.state.with_items(&self.state.slots[&id].schedule).map(|it| it.id).collect();
+        let group = &self.state.slots[&id].schedule;
+        let is_back =
+            |it: &&Schedule| it.item().is_none_or(|item| !self.state.is_added_at_return(group, item));
+        let all: Vec<_> = self.state.with_items(group).filter(is_back).map(|it| it.id).collect();
         all.iter().for_each(|id| self.state.move_first_window(*id, since));
         let schedule = &self.state.slots[&id].schedule;
-        let head = self.state.timed_by(schedule);
-        let gap = Window::new(schedule.handed_until, head.handed_until.max(schedule.handed_until));
-        let periods = self.state.instants_had(head, gap);
-        all.iter().for_each(|id| self.state.set_watermark(*id, gap.start));
+        let (head, start) = (self.state.timed_by(schedule), schedule.handed_until.max(since.min(self.now)));
+        let periods = self.state.instants_had(head, Window::new(start, head.handed_until.max(start)));
+        // This keeps them within the limit of a retired schedule.
         self.keep_absences(id, &periods);
-        self.owe_missed_instants(id);
-        all.into_iter().for_each(|id| self.pass_over(id, gap.end));
+        let periods = self.take_absences(id);
+        for id in all {
+            self.state.set_watermark(id, start);
+            self.take_periods(id, &periods);
+        }
     }
 
     /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, they are merged into the next runs.

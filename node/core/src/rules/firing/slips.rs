@@ -11,7 +11,7 @@
 //! - SLIP-5: an instant that an edit moves into a period with a run does not fire. A payout has run at 09:00, and moves to 20:00.
 //!   It runs next on the following day, with a window that begins at 09:00.
 //!
-//! A schedule that is deleted and created again has the slips of an edit. Its first window then begins where the last one ended.
+//! A schedule that is deleted and created again has the slips of an edit. Upholds RETURN-1.
 
 use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};

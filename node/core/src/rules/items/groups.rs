@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use arcstr::ArcStr;
 use ulid::Ulid;
 
-use crate::data::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
+use crate::data::command::{Action, Outcome, Previous, Rejection, ResumeMissed, Retime};
 use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::{ITEMS_MAX, RosterChange};
@@ -63,9 +63,10 @@ impl Step<'_> {
             let id = self.state.find(key)?;
             return self.act(action).inspect(|_| self.note_slip(id, slip));
         }
-        if let Action::CreateSchedule { slip, .. } = &mut action
-            && let Some(slip) = slip.take()
+        if let Action::CreateSchedule { key, previous, .. } = &mut action
+            && let Some(Previous::OfNamesake(slip)) = *previous
         {
+            *previous = self.state.deleted_named(key).next().map(|it| Previous::At(it.handed_until));
             let id = ScheduleId(self.state.totals.next_schedule);
             return self.act(action).inspect(|_| self.note_slip(id, slip));
         }
@@ -295,7 +296,8 @@ impl Step<'_> {
         // The first items share the first period of their group.
         let is_first =
             group.handed_until == group.first_window_at && group.first_window_at < group.created_at;
-        let previous = is_first.then_some(group.first_window_at);
+        let previous =
+            (is_first && !self.state.is_added_at_return(group, item)).then_some(group.first_window_at);
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);

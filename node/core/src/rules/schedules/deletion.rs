@@ -9,7 +9,7 @@ use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunEvent, RunState, Series};
-use crate::data::schedule::Deletion;
+use crate::data::schedule::{Deletion, Schedule};
 use crate::data::stored::BlockId;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
@@ -147,13 +147,32 @@ impl State {
         schedule.pause.is_none() && (has_begun || last().is_some_and(is_cancelled))
     }
 
-    /// Forgets a deleted schedule that no row and no answer names any more.
+    /// Reports whether a row or an answer names a deleted schedule. A group has no rows, and stays with the items that were deleted
+    /// with it, so that a new one of its name can go on from it (RETURN-1).
+    pub(crate) fn is_still_named(&self, id: ScheduleId) -> bool {
+        let slot = &self.slots[&id];
+        let has_items = || self.has_items_left(&slot.schedule, &slot.schedule.key.with_item(""));
+        slot.rows > 0 || self.is_answer(Subject::Schedule(id)) || (slot.schedule.is_group() && has_items())
+    }
+
+    /// Reports whether an item is kept that was deleted with a group. The search begins at `from`, because items go in order.
+    fn has_items_left(&self, group: &Schedule, from: &ScheduleKey) -> bool {
+        let [first, from] = [group.key.with_item(""), from.clone()].map(|key| (key, ScheduleId(0)));
+        let later = self.schedules.deleted.range(&from..).take_while(|(key, _)| key.is_within(&group.key));
+        let mut items = later.chain(self.schedules.deleted.range(&first..&from));
+        !self.is_before_11()
+            && items.any(|(_, id)| self.slots[id].schedule.deleted_at() == group.deleted_at())
+    }
+
+    /// Forgets a deleted schedule that is named no more, and a group with its last item.
     pub(crate) fn forget_deleted(&mut self, id: ScheduleId) {
         let Some(slot) = self.slots.get(&id) else { return };
-        if slot.rows > 0 || !slot.schedule.is_deleted() || self.is_answer(Subject::Schedule(id)) {
+        if !slot.schedule.is_deleted() || self.is_still_named(id) {
             return;
         }
-        self.schedules.deleted.remove(&(slot.schedule.key.clone(), id));
+        let (key, deleted_at) = (slot.schedule.key.clone(), slot.schedule.deleted_at());
+        let entry = (key, id);
+        self.schedules.deleted.remove(&entry);
         self.forget_backfills(id);
         if self.slots[&id].schedule.coverage().is_some() {
             self.set_coverage(id, Coverage::default());
@@ -162,6 +181,13 @@ impl State {
         self.weigh(Sign::Minus, id);
         self.slots.remove(&id);
         self.touch(BlockId::of_schedule(id));
+        if entry.0.item().is_some() && !self.is_before_11() {
+            let name = entry.0.declared();
+            let groups = self.deleted_named(&name).filter(|it| it.deleted_at() == deleted_at);
+            let empty: Vec<_> =
+                groups.filter(|it| !self.has_items_left(it, &entry.0)).map(|it| it.id).collect();
+            empty.into_iter().for_each(|group| self.forget_deleted(group));
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 
 use crate::data::definition::OverlapPolicy;
 use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
+use crate::data::owner::RETIRED_FOR;
 use crate::data::run::{Run, Series};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
@@ -59,6 +60,17 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether a new group has an item that its recently deleted namesake did not list. That item has missed nothing.
+    pub(crate) fn is_added_at_return(&self, group: &Schedule, item: &str) -> bool {
+        let is_recent =
+            |it: &&Schedule| it.deleted_at().is_some_and(|at| at.plus(RETIRED_FOR) >= group.created_at);
+        let former = self.deleted_named(&group.key).next().filter(is_recent);
+        let list = former
+            .and_then(|it| it.definition.each.as_ref())
+            .filter(|it| !it.is_roster && !self.is_before_11());
+        list.is_some_and(|list| list.items.binary_search_by(|it| it.as_str().cmp(item)).is_err())
+    }
+
     /// Notes a schedule that is deleted and has a run under way.
     pub(crate) fn watch_working(&mut self, id: ScheduleId) {
         let slot = &self.slots[&id];

@@ -110,7 +110,6 @@ impl Api {
                 ));
             }
             puts.push(Put {
-                previous: None,
                 pause: pause.map(|it| Pause { actor: call.permit.signed(&it.actor), ..it }),
                 ..put
             });
@@ -203,7 +202,8 @@ impl Api {
         let (previous, (retime, slip)) = match (current, retime) {
             (Some(current), _) => (None, self.with_slip(current, &definition, retime, &Assumed::new(), now)?),
             (None, Retime::From(first)) => {
-                let start = self.start(&key, &definition, first, &Assumed::new(), now)?;
+                let start = self.start_of_return(&key, &definition, first, &Assumed::new(), now)?;
+                let start = start.map_or_else(|| self.start_alone(&key, &definition.timing, first), Ok)?;
                 (start.previous, (Retime::From(start.next_fire_at), start.slip))
             }
             (None, Retime::Keep) => (None, (retime, None)),

@@ -548,6 +548,8 @@ async fn slip_1_a_downstream_schedule_that_is_created_again_owes_the_instants_in
         pass(&desk.alone, HOUR).await;
         ends.push(desk.succeed().await.nominal_unix_ms);
     }
+    // The present timing upstream has had none of those instants.
+    desk.edit(|it| it.timing = every(1000 * HOUR, 500 * HOUR)).await;
     let made = desk.alone.schedules().create_schedule(create).await.unwrap().into_inner();
     assert_has(&made.status.unwrap().warnings.join(" "), "That work is owed");
     assert_has(&desk.repair(pb::RepairRequest::default()).await.summary, "Plan: 2 owed periods, 2 runs.");
@@ -560,16 +562,81 @@ async fn slip_1_a_downstream_schedule_that_is_created_again_owes_the_instants_in
 }
 
 #[belfry_limit::test(paused)]
-async fn a_name_that_returns_with_another_pace_or_after_a_week_owes_nothing() {
-    for (after, period) in [(2 * HOUR, MINUTE), (8 * 24 * HOUR, HOUR)] {
-        let mut desk = Desk::start(HOUR, |_| {}).await;
+async fn return_1_windows_join_within_a_week_and_only_missed_instants_of_the_same_pace_are_owed() {
+    let day = 24 * HOUR;
+    for (after, period, phase) in
+        [(2 * HOUR, 10 * MINUTE, 0), (2 * MINUTE, HOUR, 1), (8 * day + 2 * MINUTE, HOUR, 59)]
+    {
+        let mut desk = Desk::start(HOUR, |it| it.liveness = None).await;
         pass(&desk.alone, HOUR).await;
-        desk.succeed().await;
-        let notes = desk.recreate(after, |it| it.timing = every(period, Duration::ZERO)).await;
-        assert_has(&notes, "No run of team/pay covers the time from");
-        assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 0);
+        let first = desk.succeed().await;
+        let notes = desk.recreate(after, |it| it.timing = every(period, phase * MINUTE)).await;
+        assert_eq!(notes.starts_with("No run of team/pay covers the time from"), after > day, "{notes}");
+        assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 0, "{notes}");
+        pass(&desk.alone, period).await;
+        assert_eq!(desk.succeed().await.window_start_unix_ms == first.nominal_unix_ms, after < day);
         desk.alone.stop().await;
     }
+}
+
+#[belfry_limit::test(paused)]
+async fn return_1_an_edit_before_the_deletion_invents_no_work_and_hides_no_second_instant() {
+    let mut desk = Desk::start(HOUR, |it| it.liveness = None).await;
+    pass(&desk.alone, HOUR).await;
+    desk.succeed().await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await, "so it leaves out");
+    assert_has(&desk.recreate(MINUTE, |_| {}).await, "so it leaves out");
+
+    pass(&desk.alone, 35 * MINUTE).await;
+    desk.edit(|it| it.timing = every(5 * MINUTE, Duration::ZERO)).await;
+    assert_eq!(desk.recreate(MINUTE, |_| {}).await, "");
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn return_1_a_new_item_owes_nothing() {
+    let listing = |items: [&str; 2]| {
+        Some(Box::new(pb::Each { items: items.map(Into::into).into(), ..Default::default() }))
+    };
+    let desk = Desk::start(HOUR, |it| it.each = listing(["berlin", "lyon"])).await;
+    pass(&desk.alone, HOUR).await;
+    desk.recreate(2 * HOUR, |it| it.each = listing(["berlin", "oslo"])).await;
+    for (item, count) in [("berlin", 2), ("oslo", 0)] {
+        assert_eq!(
+            desk.alone.get(&format!("{NAME}@{item}")).await.status.unwrap().owed_count,
+            count,
+            "{item}"
+        );
+    }
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn return_1_a_declared_schedule_has_a_whole_first_period_and_owes_the_time_after_its_deletion() {
+    let mut desk = Desk::start(HOUR, |it| it.timing = every(1000 * HOUR, Duration::ZERO)).await;
+    let schedule = Some(pb::Schedule { timing: every(HOUR, Duration::ZERO), ..schedule() });
+    let schedules = vec![pb::DeclaredSchedule { schedule_id: "post".into(), schedule, ..Default::default() }];
+    let set = pb::DeclareSchedulesRequest {
+        name: format!("{TEAM}/owners/shop"),
+        schedules,
+        version: 1,
+        ..Default::default()
+    };
+    let mut owners = pb::owner_service_client::OwnerServiceClient::new(desk.alone.channel.clone());
+    owners.declare_schedules(set.clone()).await.unwrap();
+    pass(&desk.alone, HOUR).await;
+    let first = desk.succeed().await;
+    assert_eq!(first.nominal_unix_ms - first.window_start_unix_ms, 3_600_000);
+
+    let name = format!("{TEAM}/schedules/post");
+    let request = pb::DeleteScheduleRequest { name: name.clone(), ..Default::default() };
+    desk.alone.schedules().delete_schedule(request).await.unwrap();
+    pass(&desk.alone, 2 * HOUR).await;
+    owners.declare_schedules(pb::DeclareSchedulesRequest { version: 2, ..set }).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(desk.alone.get(&name).await.status.unwrap().owed_count, 2);
+    desk.alone.stop().await;
 }
 
 #[belfry_limit::test(paused)]
@@ -577,6 +644,9 @@ async fn slip_5_a_schedule_that_is_created_again_runs_each_period_once() {
     let each = pb::Each { items: vec!["berlin".into()], ..Default::default() };
     for each in [None, Some(Box::new(each))] {
         let mut desk = Desk::start(HOUR, |it| (it.liveness, it.each) = (None, each)).await;
+        let (executor_id, handlers) = ("hand".into(), vec!["bill".into()]);
+        let hello = pb::Hello { executor_id, handlers, slots: 1, knows_items: true, ..Default::default() };
+        desk.hand = Hand::dial_with(desk.alone.channel.clone(), hello).await;
         pass(&desk.alone, HOUR).await;
         let first = desk.succeed().await;
         // The second one replaces a schedule that has had no instant.

@@ -276,8 +276,8 @@ async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
             [edit().await, office.holidays(&[]).await]
         };
         assert!(!first.contains("fire at") && !first.contains("fires again"), "{first}");
-        // Only an edit of the timing can leave the instant out.
-        let fate = if is_calendar_first && !recreates { "leaves out" } else { "fires again at" };
+        // Only an edit or a creation can leave the instant out.
+        let fate = if is_calendar_first { "leaves out" } else { "fires again at" };
         assert!(
             second.contains(&format!("{fate} Fri 2027-01-22 09:00")),
             "{recreates} {is_calendar_first}: {second}"
@@ -439,6 +439,7 @@ async fn the_backfill_after_a_new_creation_is_partial_only_for_a_job_that_reads_
         office.put(payday()).await;
         office.go_to("02-05T12:00").await;
         office.delete("pay").await;
+        office.go_to("03-05T12:00").await;
         let notes = office.notes(new).await;
         assert_eq!(notes.split('`').nth(1).unwrap().contains("--partial"), is_partial, "{notes}");
         office.0.stop().await;

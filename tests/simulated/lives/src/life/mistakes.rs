@@ -55,10 +55,12 @@ impl Life {
     /// Deletes a schedule, and gives up its work so far.
     fn delete_by_mistake(&mut self, name: &'static str) -> Checked {
         let all = self.schedules().filter(|it| it.key.declared().name == name);
-        let (names, pauses): (Vec<_>, Vec<_>) =
-            all.map(|it| (it.key.name.clone(), it.pause.is_some())).unzip();
-        // The API takes the deletion of a paused schedule for no mistake.
-        if self.mistakes().contains_key(name) || pauses.contains(&true) {
+        // The API takes the deletion of a paused schedule for no mistake, and forgets one that has no rows.
+        let is_final = |it: &belfry_core::Schedule| {
+            it.pause.is_some() || (!it.is_group() && self.state().rows(it.id).next().is_none())
+        };
+        let (names, are_final): (Vec<_>, Vec<_>) = all.map(|it| (it.key.name.clone(), is_final(it))).unzip();
+        if self.mistakes().contains_key(name) || are_final.contains(&true) {
             return Ok(());
         }
         if self.say(&format!("delete {name} dismiss=yes"))? {

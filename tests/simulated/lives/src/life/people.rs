@@ -157,7 +157,7 @@ impl Life {
     }
 
     /// Creates or updates a schedule, as the API would.
-    fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
+    pub(super) fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
         make_valid(&mut file);
         let stored = self.named(name).map(|it| it.key.name.to_string());
         // An old process knows only the first name.

@@ -1,0 +1,45 @@
+//! A schedule that is deleted and created again. People do that to edit it, and a wrong file prunes one.
+//!
+//! - RETURN-1: within a week of the deletion, the new schedule goes on from the deleted one, as after [an edit](crate::edits). The windows join,
+//!   and the instants in between are owed unless one of the two has `Owes::Latest`. A schedule that was paused or over, or whose service
+//!   has gone back to another timer, has no successor. Neither has one that is forgotten, because no row names it.
+
+use belfry_core::command::Slip;
+use belfry_core::owner::RETIRED_FOR;
+use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
+
+use crate::edits::{Effects, keeps_owing, owed_note};
+
+/// The deleted schedule that a new one of its name goes on from (RETURN-1).
+pub fn continued<'a>(state: &'a State, key: &'a ScheduleKey, now: UnixMillis) -> Option<&'a Schedule> {
+    let deleted = state.deleted_named(key).next().filter(|_| state.schedule_named(key).is_none())?;
+    let is_recent = deleted.deleted_at()?.plus(RETIRED_FOR) >= now;
+    let was_wanted = deleted.pause.is_none() && !deleted.is_exhausted() && !has_lost_owner(state, deleted);
+    (is_recent && was_wanted && state.has(Feature::Periods)).then_some(deleted)
+}
+
+/// Reports whether a new definition owes the instants since a deleted one.
+pub(crate) fn owes_gap(deleted: &Schedule, new: &Definition) -> bool {
+    keeps_owing(&deleted.definition) && keeps_owing(new)
+}
+
+/// Reports whether the owner of a schedule was deleted, as when a service goes back to its old timer.
+pub(crate) fn has_lost_owner(state: &State, schedule: &Schedule) -> bool {
+    let owner = state.claimant(schedule).map(|name| ScheduleKey::new(schedule.key.namespace.clone(), name));
+    owner.is_some_and(|owner| state.owner(&owner).is_none())
+}
+
+/// The effects of the return of a schedule that takes its instants from the same upstream schedule as before.
+///
+/// It has a slip even if no instant has passed upstream. That schedule may have returned, too, and its rows may be still to come.
+pub fn of_link(state: &State, key: &ScheduleKey, new: &Definition, now: UnixMillis) -> Option<Effects> {
+    let (name, deleted) = (new.timing_upstream()?, continued(state, key, now)?);
+    if deleted.definition.timing_upstream() != Some(name) || !owes_gap(deleted, new) {
+        return None;
+    }
+    let (since, until) =
+        (deleted.handed_until.max(deleted.created_at), state.timed_by(state.beside(key, name)?).handed_until);
+    let missed = format!("{key} has had no run for the instants of {name} while it was deleted.");
+    let notes = (since < until).then(|| owed_note(&missed, key, (since.next(), until))).into_iter().collect();
+    Some(Effects { notes, slip: Some(Slip::LeavesOut(since)) })
+}
