@@ -23,6 +23,8 @@ impl Step<'_> {
         for (item, key) in items {
             self.move_to(item, key);
         }
+        // A deleted group of the old name may have been kept for those items.
+        self.leaving.extend(self.state.deleted_named(&old).filter(|it| it.is_group()).map(|it| it.id));
         let mut ownership = self.state.slots[&id].schedule.rare().ownership.clone();
         if let Some(ownership) = &mut ownership
             && !ownership.former_names.contains(&old.name)
