@@ -9,6 +9,7 @@ use std::sync::Arc;
 use belfry_core::chain::When;
 use belfry_core::command::Slip;
 use belfry_core::definition::{Owes, WindowPolicy};
+use belfry_core::run::Series;
 use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
 use jiff::civil::Date;
@@ -31,9 +32,6 @@ const CHANGES_READ_MAX: usize = 10_000;
 /// The most former timings that an edit is compared with, and the number of instants in which they must agree.
 const FORMER_TIMINGS_MAX: usize = 8;
 const COMPARED: usize = 16;
-
-/// The most deleted schedules of one name that are read to find its last instant.
-const NAMESAKES_READ_MAX: usize = 8;
 
 /// A slower timing that is taken back within this time counts as a mistake. A later return may be that of a season.
 const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
@@ -63,6 +61,8 @@ pub struct Before {
     has_whole_periods: bool,
     /// The newest instant that has had a row.
     last: Option<UnixMillis>,
+    /// The length of the window of that row, for a deleted schedule.
+    last_window_ms: Option<i64>,
     /// The end of the last window, or else the creation.
     handed_until: UnixMillis,
     next: Option<UnixMillis>,
@@ -113,7 +113,7 @@ impl Before {
     /// Reads the schedule with this name, or else the last deleted one.
     pub fn of(state: &State, key: &ScheduleKey) -> Option<Self> {
         let present = state.schedule_named(key);
-        let mut deleted = state.deleted_named(key).take(NAMESAKES_READ_MAX).peekable();
+        let mut deleted = state.deleted_named(key).take(returns::NAMESAKES_READ_MAX).peekable();
         let schedule = present.or(deleted.peek().copied())?;
         let fired = present.filter(|it| it.handed_until > it.created_at);
         let fired = fired.or_else(|| deleted.find(|it| it.handed_until > it.first_window_at));
@@ -125,6 +125,7 @@ impl Before {
             is_continued: false,
             has_whole_periods: state.has(Feature::Periods),
             last: fired.map(|it| it.handed_until),
+            last_window_ms: None,
             handed_until: schedule.handed_until.max(schedule.created_at),
             next: state.next_instant(schedule),
             second: Second::Fires,
@@ -141,7 +142,7 @@ impl Before {
         let Some(schedule) = state.schedule_named(key) else { return Self::of_return(state, key, new, now) };
         // A process that has a job switched off may declare it without its settings.
         let was_off = state.ownership(schedule).is_some() && belfry_core::owner::is_off(&schedule.definition);
-        let owes = keeps_owing(new) && (was_off || keeps_owing(&schedule.definition));
+        let owes = new.keeps_owing() && (was_off || schedule.definition.keeps_owing());
         // A limit of runs ends a timing, so its undoing brings instants back, too.
         let minds_limit = owes && schedule.definition.timing == new.timing;
         if schedule.definition.timing == new.timing
@@ -174,8 +175,13 @@ impl Before {
     /// Reads the deleted schedule whose name `new` takes.
     fn of_return(state: &State, key: &ScheduleKey, new: &Definition, now: UnixMillis) -> Option<Self> {
         let deleted = state.deleted_named(key).next()?;
-        let is_continued = returns::continued(state, key, now).is_some();
+        let (before, is_continued) = (Self::of(state, key)?, returns::continued(state, key, now).is_some());
+        // The deletion has given up a period that was not done, so a further instant in it is its only run.
+        let worker = before.last.and_then(|last| returns::worker_of(state, key, last));
+        let row = worker.zip(before.last).and_then(|(it, last)| state.run_at(it.id, last, Series::Timing));
         Some(Self {
+            last: worker.and(before.last),
+            last_window_ms: row.map(|run| run.nominal_at.0 - run.window_start_at.0),
             second: if state.has(Feature::Periods) && !deleted.is_exhausted() {
                 Second::LeftOut
             } else {
@@ -183,8 +189,8 @@ impl Before {
             },
             leaves_gap: !is_continued && !returns::has_lost_owner(state, deleted),
             is_continued,
-            owes: is_continued && returns::owes_gap(deleted, new),
-            ..Self::of(state, key)?
+            owes: is_continued && deleted.definition.keeps_owing() && new.keeps_owing(),
+            ..before
         })
     }
 
@@ -224,8 +230,10 @@ impl Before {
         let is_deleted = self.deleted_at.is_some();
         let mut former_up_to =
             |at: UnixMillis| budget.previous(former?, at.next().0).ok().flatten().map(UnixMillis);
-        // After an edit or a change of its calendars, the timing of a deleted schedule no longer tells what was to come.
-        let was_planned = !is_deleted || self.last.is_none_or(|last| former_up_to(last) == Some(last));
+        // After an edit or a change of its calendars, the timing of a deleted schedule no longer tells what was to come. The last
+        // run of a faster timing has not done a whole period of the new one.
+        let whole = self.last.filter(|_| self.last_window_ms.is_some_and(|length| 3 * length > 2 * gap_ms));
+        let was_planned = whole.is_none_or(|last| former_up_to(last) == Some(last));
         let due_before_deletion = self.deleted_at.and_then(former_up_to);
         let has_holidays = self.definition.timing.moves || after.definition.timing.moves;
         let pace = Pace {
@@ -443,15 +451,6 @@ impl Pace {
     }
 }
 
-/// Reports whether an instant that an edit leaves out is owed. Under `since-success` the next run takes it in, unless each must run.
-pub(crate) fn keeps_owing(definition: &Definition) -> bool {
-    match definition.liveness.owes {
-        Owes::Each => true,
-        Owes::Unstated => definition.policies.window != WindowPolicy::SinceSuccess,
-        Owes::Latest => false,
-    }
-}
-
 /// Reports whether two timings say the same in other words, as far as their next instants show.
 fn fire_alike(one: &Timing, other: &Timing, now: UnixMillis, budget: &mut Budget) -> bool {
     let shared = |at: &i64| {
@@ -606,6 +605,7 @@ mod tests {
             is_continued: false,
             has_whole_periods: true,
             last: Some(last),
+            last_window_ms: None,
             handed_until: last,
             next: former.next(now).map(UnixMillis),
             second: Second::LeftOut,

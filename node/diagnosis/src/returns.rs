@@ -5,10 +5,14 @@
 //!   has gone back to another timer, has no successor. Neither has one that is forgotten, because no row names it.
 
 use belfry_core::command::Slip;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::owner::RETIRED_FOR;
 use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
 
-use crate::edits::{Effects, keeps_owing, owed_note};
+use crate::edits::{Effects, owed_note};
+
+/// The most deleted schedules of one name that are read to find its last instant.
+pub(crate) const NAMESAKES_READ_MAX: usize = 8;
 
 /// The deleted schedule that a new one of its name goes on from (RETURN-1).
 pub fn continued<'a>(state: &'a State, key: &'a ScheduleKey, now: UnixMillis) -> Option<&'a Schedule> {
@@ -18,9 +22,31 @@ pub fn continued<'a>(state: &'a State, key: &'a ScheduleKey, now: UnixMillis) ->
     (is_recent && was_wanted && state.has(Feature::Periods)).then_some(deleted)
 }
 
-/// Reports whether a new definition owes the instants since a deleted one.
-pub(crate) fn owes_gap(deleted: &Schedule, new: &Definition) -> bool {
-    keeps_owing(&deleted.definition) && keeps_owing(new)
+/// A deleted schedule of a name, or one of its items, that has done the work of its last instant, or may have.
+pub(crate) fn worker_of<'a>(state: &'a State, key: &ScheduleKey, last: UnixMillis) -> Option<&'a Schedule> {
+    let had_it = |key: &ScheduleKey| {
+        state
+            .deleted_named(key)
+            .take(NAMESAKES_READ_MAX)
+            .find(|it| it.handed_until == last && last > it.first_window_at)
+            .map(|it| it.id)
+    };
+    let own = state.schedule(had_it(key)?)?;
+    let has_worked = |it: &&Schedule| {
+        let kind = state.periods(it.id).state_at(last);
+        kind.is_some_and(|kind| {
+            matches!(kind, PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown)
+                || kind.is_possibly_done()
+        })
+    };
+    match own.definition.each.as_ref().filter(|each| !each.is_roster) {
+        Some(each) => each
+            .items
+            .iter()
+            .filter_map(|item| state.schedule(had_it(&key.with_item(item))?))
+            .find(has_worked),
+        None => Some(own).filter(|it| it.is_group() || has_worked(it)),
+    }
 }
 
 /// Reports whether the owner of a schedule was deleted, as when a service goes back to its old timer.
@@ -31,14 +57,20 @@ pub(crate) fn has_lost_owner(state: &State, schedule: &Schedule) -> bool {
 
 /// The effects of the return of a schedule that takes its instants from the same upstream schedule as before.
 ///
-/// It has a slip even if no instant has passed upstream. That schedule may have returned, too, and its rows may be still to come.
+/// It has a slip even if it owes nothing, which joins its windows. The upstream schedule may have returned, too, with its rows still to come.
 pub fn of_link(state: &State, key: &ScheduleKey, new: &Definition, now: UnixMillis) -> Option<Effects> {
     let (name, deleted) = (new.timing_upstream()?, continued(state, key, now)?);
-    if deleted.definition.timing_upstream() != Some(name) || !owes_gap(deleted, new) {
+    if deleted.definition.timing_upstream() != Some(name)
+        || (new.keeps_owing() && !deleted.definition.keeps_owing())
+    {
         return None;
     }
-    let (since, until) =
-        (deleted.handed_until.max(deleted.created_at), state.timed_by(state.beside(key, name)?).handed_until);
+    let since = deleted.handed_until.max(deleted.created_at);
+    // The upstream schedule may come with the same set.
+    let until = state
+        .beside(key, name)
+        .filter(|_| new.keeps_owing())
+        .map_or(since, |it| state.timed_by(it).handed_until);
     let missed = format!("{key} has had no run for the instants of {name} while it was deleted.");
     let notes = (since < until).then(|| owed_note(&missed, key, (since.next(), until))).into_iter().collect();
     Some(Effects { notes, slip: Some(Slip::LeavesOut(since)) })

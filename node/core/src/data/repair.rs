@@ -170,6 +170,15 @@ impl Definition {
             && self.policies.window != WindowPolicy::SinceSuccess
     }
 
+    /// Reports whether an instant that an edit leaves out is owed. Under `since-success` the next run takes it in, unless each must run.
+    pub fn keeps_owing(&self) -> bool {
+        match self.liveness.owes {
+            Owes::Each => true,
+            Owes::Unstated => !self.covers_failures(),
+            Owes::Latest => false,
+        }
+    }
+
     /// Reports whether a failed run has covered the failed periods before it, too. Its rerun then needs that window, for its key.
     pub(crate) fn covers_failures(&self) -> bool {
         self.policies.window == WindowPolicy::SinceSuccess

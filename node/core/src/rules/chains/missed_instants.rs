@@ -53,8 +53,11 @@ impl Step<'_> {
         let is_back =
             |it: &&Schedule| it.item().is_none_or(|item| !self.state.is_added_at_return(group, item));
         let all: Vec<_> = self.state.with_items(group).filter(is_back).map(|it| it.id).collect();
-        all.iter().for_each(|id| self.state.move_first_window(*id, since));
+        all.iter().for_each(|id| self.state.join_windows(*id));
         let schedule = &self.state.slots[&id].schedule;
+        if !schedule.definition.keeps_owing() {
+            return;
+        }
         let (head, start) = (self.state.timed_by(schedule), schedule.handed_until.max(since.min(self.now)));
         let periods = self.state.instants_had(head, Window::new(start, head.handed_until.max(start)));
         // This keeps them within the limit of a retired schedule.

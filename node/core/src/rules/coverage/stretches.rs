@@ -72,11 +72,13 @@ impl State {
         new.handed_until = new.first_window_at;
     }
 
-    /// Does the same for a new schedule that is stored already.
-    pub(crate) fn move_first_window(&mut self, id: ScheduleId, previous: UnixMillis) {
-        let mut new = self.slots[&id].schedule.clone();
-        self.begin_with_whole_period(&mut new, previous);
-        self.take_over_windows(id, &new);
+    /// Lets the first window of a new schedule begin where the last one of its deleted namesake has ended.
+    pub(crate) fn join_windows(&mut self, id: ScheduleId) {
+        let new = &self.slots[&id].schedule;
+        let end = self.deleted_named(&new.key).next().map(|it| it.handed_until.min(new.created_at));
+        let start = end.unwrap_or(new.first_window_at);
+        let new = &mut self.slot_mut(id).schedule;
+        (new.first_window_at, new.handed_until) = (start, start);
     }
 
     /// Lets an item go on with the windows of its group. The caller marks its block.

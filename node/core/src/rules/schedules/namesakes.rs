@@ -60,7 +60,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether a new group has an item that its recently deleted namesake did not list. That item has missed nothing.
+    /// Reports whether a new group has an item that its recently deleted namesake did not list, and that has no past of its own.
     pub(crate) fn is_added_at_return(&self, group: &Schedule, item: &str) -> bool {
         let is_recent =
             |it: &&Schedule| it.deleted_at().is_some_and(|at| at.plus(RETIRED_FOR) >= group.created_at);
@@ -69,6 +69,7 @@ impl State {
             .and_then(|it| it.definition.each.as_ref())
             .filter(|it| !it.is_roster && !self.is_before_11());
         list.is_some_and(|list| list.items.binary_search_by(|it| it.as_str().cmp(item)).is_err())
+            && self.deleted_named(&group.key.with_item(item)).next().is_none()
     }
 
     /// Notes a schedule that is deleted and has a run under way.

@@ -595,6 +595,39 @@ async fn return_1_an_edit_before_the_deletion_invents_no_work_and_hides_no_secon
 }
 
 #[belfry_limit::test(paused)]
+async fn return_1_no_instant_is_left_out_for_a_failure_a_trigger_or_the_run_of_a_faster_timing() {
+    let later = |it: &mut pb::Schedule| it.timing = every(HOUR, 10 * MINUTE);
+    let mut desk = Desk::start(MINUTE, |it| it.liveness = None).await;
+    pass(
+        &desk.alone,
+        HOUR - Duration::from_millis(desk.alone.clock.now().0.rem_euclid(3_600_000).unsigned_abs()),
+    )
+    .await;
+    desk.succeed().await;
+    pass(&desk.alone, MINUTE).await;
+    desk.succeed().await;
+    desk.edit(later).await;
+    assert_eq!(desk.recreate(MINUTE, |_| {}).await, "");
+    desk.alone.stop().await;
+
+    let mut desk = Desk::start(HOUR, |it| it.liveness = None).await;
+    pass(&desk.alone, HOUR).await;
+    desk.work(pb::completion::Result::Failed, "the bank is down").await;
+    assert_eq!(desk.recreate(MINUTE, later).await, "");
+    desk.alone.stop().await;
+
+    let policies =
+        Some(pb::Policies { window_policy: pb::WindowPolicy::SinceSuccess.into(), ..Default::default() });
+    let mut desk = Desk::start(HOUR, |it| (it.liveness, it.policies) = (None, policies.clone())).await;
+    pass(&desk.alone, 50 * MINUTE).await;
+    let request = pb::TriggerScheduleRequest { name: NAME.into(), ..Default::default() };
+    desk.alone.schedules().trigger_schedule(request).await.unwrap();
+    desk.succeed().await;
+    assert_eq!(desk.recreate(MINUTE, |it| it.policies = policies).await, "");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn return_1_a_new_item_owes_nothing() {
     let listing = |items: [&str; 2]| {
         Some(Box::new(pb::Each { items: items.map(Into::into).into(), ..Default::default() }))
@@ -616,7 +649,14 @@ async fn return_1_a_new_item_owes_nothing() {
 async fn return_1_a_declared_schedule_has_a_whole_first_period_and_owes_the_time_after_its_deletion() {
     let mut desk = Desk::start(HOUR, |it| it.timing = every(1000 * HOUR, Duration::ZERO)).await;
     let schedule = Some(pb::Schedule { timing: every(HOUR, Duration::ZERO), ..schedule() });
-    let schedules = vec![pb::DeclaredSchedule { schedule_id: "post".into(), schedule, ..Default::default() }];
+    let after = vec![pb::After { schedule: "post".into(), ..Default::default() }];
+    let link = Some(pb::Schedule { after, timing: None, ..super::schedule() });
+    let member = |(id, schedule): (&str, _)| pb::DeclaredSchedule {
+        schedule_id: id.into(),
+        schedule,
+        ..Default::default()
+    };
+    let schedules = [("post", schedule), ("mail", link)].map(member).into();
     let set = pb::DeclareSchedulesRequest {
         name: format!("{TEAM}/owners/shop"),
         schedules,
@@ -629,13 +669,28 @@ async fn return_1_a_declared_schedule_has_a_whole_first_period_and_owes_the_time
     let first = desk.succeed().await;
     assert_eq!(first.nominal_unix_ms - first.window_start_unix_ms, 3_600_000);
 
-    let name = format!("{TEAM}/schedules/post");
-    let request = pb::DeleteScheduleRequest { name: name.clone(), ..Default::default() };
-    desk.alone.schedules().delete_schedule(request).await.unwrap();
+    desk.succeed().await;
+    let names = ["mail", "post"].map(|id| format!("{TEAM}/schedules/{id}"));
+    for name in names.clone() {
+        desk.alone
+            .schedules()
+            .delete_schedule(pb::DeleteScheduleRequest { name, ..Default::default() })
+            .await
+            .unwrap();
+    }
     pass(&desk.alone, 2 * HOUR).await;
     owners.declare_schedules(pb::DeclareSchedulesRequest { version: 2, ..set }).await.unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(desk.alone.get(&name).await.status.unwrap().owed_count, 2);
+    assert_eq!(desk.alone.get(&names[1]).await.status.unwrap().owed_count, 2);
+    desk.repair(pb::RepairRequest::default()).await;
+    for name in names.iter().rev() {
+        let run = desk.succeed().await;
+        assert_eq!(
+            (run.run.starts_with(name), run.window_start_unix_ms),
+            (true, first.nominal_unix_ms),
+            "{run:?}"
+        );
+    }
     desk.alone.stop().await;
 }
 

@@ -3,6 +3,7 @@
 use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
 use belfry_timing::{TimeZone, format_time, parse_time};
 
+use super::hand::Hand;
 use super::*;
 
 /// A Friday. The 22nd of January is a Friday, too, and those of February and March are Mondays.
@@ -263,6 +264,10 @@ async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
         let office = Office::open(&["01-22"]).await;
         office.put(payday()).await;
         office.go_to("01-21T12:00").await;
+        let mut hand = Hand::dial(&office.0, "bill", 1).await;
+        let grants = hand.take(1).await;
+        let leases = hand.begin(&grants).await;
+        hand.succeed(&leases).await;
         let edit = async || {
             if recreates {
                 office.delete("pay").await;
