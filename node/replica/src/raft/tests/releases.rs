@@ -185,7 +185,10 @@ fn state_before(data: &Path, entry: Option<u64>) -> std::io::Result<(Backup, Lef
         identity: Arc::new(Mutex::new(folder)),
         offload: Offload::default(),
     };
-    Backup::of_stores(&stores, snapshots, (node, UnixMillis(0)), entry)
+    let read = Backup::of_stores(&stores, snapshots, (node, UnixMillis(0)), entry);
+    // The folder is opened again (CHECK-5).
+    stores.checkpoint.close().unwrap();
+    read
 }
 
 /// Applies the whole log of a folder, which must give these digests. `look` gets the state after each entry.
