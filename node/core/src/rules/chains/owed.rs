@@ -1,13 +1,14 @@
 //! Owed time goes downstream: a period that was skipped for an excuse upstream is owed once that excuse is gone.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::iter::empty;
 
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
 use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::repair::joined;
+use crate::data::repair::{joined, touches};
 use crate::data::run::{Reason, Run};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::chores::READS_PER_ROW;
@@ -100,6 +101,29 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether links have skipped periods of a schedule for an upstream pause that a resume or an answer may still make owed.
+    pub(crate) fn follows_open_pause(&self, schedule: &Schedule) -> bool {
+        let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+        let skipped = joined(stored.filter(|it| it.kind == PeriodKind::Upstream).map(Stretch::window));
+        if skipped.is_empty() || self.is_before_11() {
+            return false;
+        }
+        let is_open = |upstream: &Schedule| {
+            let undecided = upstream.undecided().iter().map(Stretch::window);
+            upstream.pause.iter().map(|it| it.own_time()).chain(undecided).any(|it| touches(&skipped, it))
+        };
+        let (mut seen, mut next) = (BTreeSet::new(), vec![schedule]);
+        while let Some(below) = next.pop() {
+            for (upstream, _) in self.named_by(below).filter(|(it, _)| seen.insert(it.id)) {
+                if self.with_items(upstream).any(is_open) {
+                    return true;
+                }
+                next.push(upstream);
+            }
+        }
+        false
+    }
+
     /// The time among some skipped periods of a schedule that no link excuses any more.
     ///
     /// `close` runs after `post` and `rates`. At 18:00 `post` fails and `rates` is paused, so `close` is skipped. The

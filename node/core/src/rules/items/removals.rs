@@ -182,7 +182,7 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, undecided, in the pause of its group, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, in a pause above it, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
@@ -195,9 +195,12 @@ impl State {
             || runs.any(|run| !run.window().is_empty())
     }
 
-    /// Reports whether an item has periods in the pause of its group. A person who pauses and removes one item gives its periods up.
+    /// Reports whether an item has periods in the pause of its group, or in one upstream. A person who pauses and removes one item gives
+    /// its periods up.
     fn waits_for_resume(&self, id: ScheduleId) -> bool {
-        self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty()
+        let item = &self.slots[&id].schedule;
+        (self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty())
+            || (item.definition.keeps_owing() && self.follows_open_pause(item))
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.
