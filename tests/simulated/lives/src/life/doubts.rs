@@ -5,6 +5,7 @@ use belfry_core::repair::Planner;
 use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
 
+use super::ordinary::Ordinary;
 use super::{Life, key, seconds};
 use crate::witness::effects::{instants_in, is_moved};
 use crate::witness::{Checked, first_name};
@@ -112,20 +113,18 @@ impl Life {
                 .periods(schedule.id)
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
             if self.ordinary.is_none() || !is_restored {
-                // An ordinary job needs no run for the second instant of a period, or for a pause.
-                let (needless, wanted): (Vec<&Window>, Vec<_>) = parts.iter().partition(|part| {
-                    self.ordinary
-                        .as_ref()
-                        .is_none_or(|it| is_moved(**part) || it.effects.is_given_up(name, **part))
-                });
-                lines.extend(needless.into_iter().map(|part| format!("dismiss {name} {}", within(*part))));
-                // A repair knows only the periods that were owed at the restore.
-                let is_left = |part: &&Window| {
-                    let mut restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(**part));
-                    restored.next().is_none() && !self.is_done(name, **part)
-                };
-                let left = wanted.into_iter().filter(is_left);
-                lines.extend(left.map(|part| format!("backfill {name} {} mode=reprocess", within(*part))));
+                for part in parts {
+                    // An ordinary job needs no run for the second instant of a period, or for a pause.
+                    let is_needless = |it: &Ordinary| is_moved(part) || it.effects.is_given_up(name, part);
+                    // A repair knows only the periods that were owed at the restore.
+                    let is_left = schedule.coverage().is_none_or(|it| it.restored_in(part).next().is_none());
+                    if self.ordinary.as_ref().is_none_or(is_needless) || (is_left && self.is_done(name, part))
+                    {
+                        lines.push(format!("dismiss {name} {}", within(part)));
+                    } else if is_left {
+                        lines.push(format!("backfill {name} {} mode=reprocess", within(part)));
+                    }
+                }
             } else {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
                 lines.extend(restored.flat_map(Stretch::periods).map(|period| {

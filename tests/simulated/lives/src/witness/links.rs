@@ -247,7 +247,7 @@ impl Witness {
         let input = self.input(link, window.clone()).start..window.end;
         self.books_of(&link.schedule).any(|(name, book)| {
             let mut planned =
-                input.clone().filter(|at| book.at(*at).is_planned && book.at(*at).done.is_none());
+                input.clone().filter(|at| book.at(*at).planned_at.is_some() && book.at(*at).done.is_none());
             planned.any(|at| self.is_needless(name, book.period_at(at)))
         })
     }

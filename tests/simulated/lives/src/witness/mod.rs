@@ -122,8 +122,8 @@ struct Book {
     succeeded: u32,
     /// The event at which a person last changed its links, or the owed periods that count.
     linked: u32,
-    /// The end of the last window that a repair has done since the last command of a person.
-    repaired_until: Option<UnixMillis>,
+    /// The end of the last window that a repair has done since the last command of a person, and that repair.
+    repaired_until: Option<(UnixMillis, Trigger)>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -156,8 +156,8 @@ struct Second {
     is_skipped: bool,
     /// A person has asked to reprocess it.
     may_redo: bool,
-    /// The plan of a repair has it as owed.
-    is_planned: bool,
+    /// The second at which the plan of a repair first had it as owed.
+    planned_at: Option<u64>,
     /// The plan of a repair has it as stale.
     may_refresh: bool,
     /// The end of the window that did it. `None` for a trigger and for work by hand, which wait for no input.

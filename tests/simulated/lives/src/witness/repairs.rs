@@ -53,7 +53,7 @@ impl Witness {
             {
                 seconds.end += 1;
             }
-            book.within(seconds).iter_mut().for_each(|second| second.is_planned = true);
+            book.within(seconds).iter_mut().for_each(|second| _ = second.planned_at.get_or_insert(now));
         }
         if mode == Mode::Stale {
             for window in &target.windows.stale {
@@ -91,7 +91,7 @@ impl Witness {
         let newest_input = inputs().map(|input| input.succeeded).max();
         // A plan has the runs downstream of its work, even if that work then breaks off, is refused or is given up.
         let is_rerun = |second: &super::Second| {
-            second.may_refresh || second.is_broken || (second.is_planned && second.is_waived)
+            second.may_refresh || second.is_broken || (second.planned_at.is_some() && second.is_waived)
         };
         let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
         let follows_refusal =
@@ -108,7 +108,7 @@ impl Witness {
                 {
                     return breach("REPAIR-1: fresh work runs again", details);
                 }
-                None if !second.is_planned && !second.may_refresh => {
+                None if second.planned_at.is_none() && !second.may_refresh => {
                     return breach("REPAIR-2: work outside the plan runs", details);
                 }
                 Some(_) | None => {}
@@ -118,7 +118,10 @@ impl Witness {
             return breach("REPAIR-4: a repair goes on after a failure", details);
         }
         let seconds = seconds_of(run.window());
-        if book.repaired_until == Some(run.window_start_at)
+        // REPAIR-7: a repair that fills the gap between two others takes no time from them.
+        let is_of_earlier_plan = |at| book.at(at).planned_at.is_some_and(|it| it < self.last_word_at);
+        let stays_apart = |former| former != run.trigger && seconds.clone().any(is_of_earlier_plan);
+        if book.repaired_until.is_some_and(|(end, former)| end == run.window_start_at && !stays_apart(former))
             && !book.at(seconds.start).may_refresh
             && self.shares_runs(name)
             // The run of a backfill may have held this period when the repair made its last row.
@@ -148,7 +151,7 @@ impl Witness {
             super::second(run.created_at) > self.last_word_at || self.last_made.contains(&run.id);
         let book = self.book_mut(&offer.name);
         if is_done && is_undisturbed && !book.at(seconds_of(run.window()).start).may_refresh {
-            book.repaired_until = Some(run.nominal_at);
+            book.repaired_until = Some((run.nominal_at, run.trigger));
         }
     }
 
