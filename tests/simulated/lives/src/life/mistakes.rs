@@ -48,6 +48,13 @@ impl Life {
         self.edit(act.schedule, &Options::from([change.clone()]))?;
         if self.files[act.schedule][change.0] == change.1 {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
+            // A person who pauses and removes one item gives its periods up.
+            if let Some(item) = item
+                && self.named(act.schedule).is_some_and(|group| group.pause.is_none())
+                && self.named(&format!("{}@{item}", act.schedule)).is_none()
+            {
+                self.effects().end_pause(&format!("{}@{item}", act.schedule));
+            }
         }
         Ok(())
     }

@@ -220,8 +220,11 @@ impl Life {
             self.lines.push(format!("forecast {} {line}", self.now));
             consequences::check(self.state(), self.clock(), &action, &TIMETABLE);
         }
-        let first_new = self.next_run();
+        let (first_new, lifts_nothing) = (self.next_run(), self.lifts_no_hold(&action));
         let Some(outcome) = self.apply(line) else { return Ok(false) };
+        if lifts_nothing && self.ordinary.is_some() {
+            return Ok(true);
+        }
         let made: Vec<_> = self.state().runs_from(first_new).map(|run| self.offer(run)).collect();
         self.witness.hear(self.now, &action, named.as_ref(), &made);
         if self.ordinary.is_some() {
@@ -250,6 +253,13 @@ impl Life {
         }
         self.note_deletions()?;
         Ok(true)
+    }
+
+    /// Reports whether a resume names a reason that no hold has any more.
+    fn lifts_no_hold(&self, action: &Action) -> bool {
+        let Action::ResumeSchedule { key, reason: Some(reason), .. } = action else { return false };
+        let pauses = self.schedules().filter(|it| it.key.is_within(key)).filter_map(|it| it.pause.as_ref());
+        pauses.flat_map(|it| it.holds_at(UnixMillis(0))).all(|hold| hold.reason != *reason)
     }
 
     fn note_deletions(&mut self) -> Checked {

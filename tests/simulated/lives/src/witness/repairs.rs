@@ -4,6 +4,7 @@
 //! - Checks REPAIR-2: a repair runs only the time of its plan, and the owed periods that have adjoined it since.
 //! - Checks REPAIR-4: adjoining periods without an attempt share a run, and a repair stops at its first failure.
 
+use belfry_core::backfill::BackfillMode;
 use belfry_core::chain::When;
 use belfry_core::coverage::Window;
 use belfry_core::definition::MisfirePolicy;
@@ -29,8 +30,10 @@ impl Witness {
             let successors =
                 made.iter().filter(|it| it.name == name && it.run.window() == former.run.window());
             if mode == Mode::Done {
-                // The record has the window of the run that it replaces.
-                self.widened.extend(successors.filter(|_| former.may_be_widened()).map(|it| it.run.id));
+                // The record has the window of the run that it replaces, which may lie over UNKNOWN time.
+                if former.may_be_widened() || former.backfill == Some(BackfillMode::Reprocess) {
+                    self.widened.extend(successors.map(|it| it.run.id));
+                }
             } else if self.forced.contains(&former.run.id)
                 || former.backfill.is_some()
                 || former.may_be_widened()
