@@ -6,8 +6,7 @@
 
 use belfry_core::command::Slip;
 use belfry_core::coverage::PeriodKind;
-use belfry_core::owner::RETIRED_FOR;
-use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::edits::{Effects, owed_note};
 
@@ -16,10 +15,9 @@ pub(crate) const NAMESAKES_READ_MAX: usize = 8;
 
 /// The deleted schedule that a new one of its name goes on from (RETURN-1).
 pub fn continued<'a>(state: &'a State, key: &'a ScheduleKey, now: UnixMillis) -> Option<&'a Schedule> {
-    let deleted = state.deleted_named(key).next().filter(|_| state.schedule_named(key).is_none())?;
-    let is_recent = deleted.deleted_at()?.plus(RETIRED_FOR) >= now;
+    let deleted = state.recently_deleted(key, now)?;
     let was_wanted = deleted.pause.is_none() && !deleted.is_exhausted() && !has_lost_owner(state, deleted);
-    (is_recent && was_wanted && state.has(Feature::Periods)).then_some(deleted)
+    (was_wanted && state.schedule_named(key).is_none()).then_some(deleted)
 }
 
 /// A deleted schedule of a name, or one of its items, that has done the work of its last instant, or may have.

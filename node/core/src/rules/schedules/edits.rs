@@ -43,6 +43,7 @@ impl Step<'_> {
         if let Some(previous) = of_link.or(previous.filter(|previous| Some(*previous) < next_fire_at)) {
             self.state.begin_with_whole_period(&mut schedule, previous);
         }
+        self.state.inherit_occurrences(&mut schedule);
         schedule.revision = self.revision();
         schedule.pause = pause.map(|pause| Box::new(Pause { paused_at: now, skipped: 0, ..pause }));
         self.state.touch(BlockId::of_schedule(id));

@@ -5,7 +5,7 @@
 //! - NAMESAKE-1: that run takes a place of the new schedule until it ends. Under CANCEL_RUNNING a new instant cancels it.
 
 use crate::data::definition::OverlapPolicy;
-use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
+use crate::data::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::owner::RETIRED_FOR;
 use crate::data::run::{Run, Series};
 use crate::data::schedule::Schedule;
@@ -60,14 +60,26 @@ impl Step<'_> {
 }
 
 impl State {
+    /// The last schedule of a name, if it was deleted so recently that a new one may go on from it (RETURN-1).
+    pub fn recently_deleted<'a>(&'a self, key: &'a ScheduleKey, now: UnixMillis) -> Option<&'a Schedule> {
+        let deleted = self.deleted_named(key).next()?;
+        (deleted.deleted_at()?.plus(RETIRED_FOR) >= now && !self.is_before_11()).then_some(deleted)
+    }
+
+    /// Lets a new schedule know the occurrences that its deleted namesake has had, so that no changed holiday repeats one.
+    pub(super) fn inherit_occurrences(&self, new: &mut Schedule) {
+        if new.definition.timing.moves && !self.is_before_11() {
+            let former = self.deleted_named(&new.key).next();
+            let alike = former.filter(|it| it.definition.timing == new.definition.timing);
+            let occurrences = alike.map(|it| it.rare().occurrences.clone()).unwrap_or_default();
+            new.change_rare(|rare| rare.occurrences = occurrences);
+        }
+    }
+
     /// Reports whether a new group has an item that its recently deleted namesake did not list, and that has no past of its own.
     pub(crate) fn is_added_at_return(&self, group: &Schedule, item: &str) -> bool {
-        let is_recent =
-            |it: &&Schedule| it.deleted_at().is_some_and(|at| at.plus(RETIRED_FOR) >= group.created_at);
-        let former = self.deleted_named(&group.key).next().filter(is_recent);
-        let list = former
-            .and_then(|it| it.definition.each.as_ref())
-            .filter(|it| !it.is_roster && !self.is_before_11());
+        let former = self.recently_deleted(&group.key, group.created_at);
+        let list = former.and_then(|it| it.definition.each.as_ref()).filter(|it| !it.is_roster);
         list.is_some_and(|list| list.items.binary_search_by(|it| it.as_str().cmp(item)).is_err())
             && self.deleted_named(&group.key.with_item(item)).next().is_none()
     }

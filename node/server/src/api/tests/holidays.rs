@@ -281,12 +281,14 @@ async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
             [edit().await, office.holidays(&[]).await]
         };
         assert!(!first.contains("fire at") && !first.contains("fires again"), "{first}");
-        // Only an edit or a creation can leave the instant out.
-        let fate = if is_calendar_first { "leaves out" } else { "fires again at" };
-        assert!(
-            second.contains(&format!("{fate} Fri 2027-01-22 09:00")),
-            "{recreates} {is_calendar_first}: {second}"
-        );
+        if recreates && !is_calendar_first {
+            assert!(office.outlook("pay").await.starts_with("02-22T09:00"));
+            assert!(!second.contains("fires again"), "{second}");
+        } else {
+            // A calendar does not know the occurrences of a former rule.
+            let fate = if is_calendar_first { "leaves out" } else { "fires again at" };
+            assert!(second.contains(&format!("{fate} Fri 2027-01-22 09:00")), "{recreates}: {second}");
+        }
         office.0.stop().await;
     }
 }

@@ -43,6 +43,7 @@ mod repairs;
 mod repeats;
 mod report;
 mod resources;
+mod returns;
 mod room;
 mod runs;
 mod schedules;
