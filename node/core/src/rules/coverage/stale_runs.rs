@@ -7,10 +7,12 @@
 //! copied from the rows. Where retention has dropped those, a schedule gets the window of the upstream work.
 //!
 //! - STALE-1: every run that upstream work has overtaken is stale, rerun or dismissed.
+//! - STALE-2: of a run for several periods, only those are stale that needed the work, unless the newest run is enough.
 
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, PeriodKind, Window};
+use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Run, RunState, Series};
@@ -150,7 +152,7 @@ impl State {
     fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
         // A redo, or a person's record of done work, may lie within the window of a later row.
         let is_record = |run: &Run| run.attempt.0 == 0 && !self.is_before_11();
-        let counts = |run: &Run| work.is_needed_by(run) || is_record(run);
+        let counts = |run: &Run| work.is_needed_for(run.window()) || is_record(run);
         let is_beyond = |run: &Run| has_done_its_window(run) && !counts(run) && !run.redoes_work();
         let from = work.first_at.max(self.stale_from(id));
         let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
@@ -167,12 +169,31 @@ impl State {
             let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
             match early {
                 Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
-                Some(_) if has_done_its_window(run) => found.mark_stale(run.window()),
+                Some(_) if has_done_its_window(run) => found.mark_stale(self.needing(run, work)),
                 None if has_done_its_window(run) => found.clear_stale(run.window()),
                 Some(_) | None => {}
             }
         }
         (found, rest, read)
+    }
+
+    /// The periods of a run that needed some work (STALE-2). The rows of their instants have the borders.
+    ///
+    /// `post` has merged 01:00 and 02:00 into 03:00, and the input of 01:00 is repaired. A rerun of 03:00 would post that hour twice.
+    fn needing(&self, run: &Run, work: LateWork) -> Window {
+        let (id, window) = (run.schedule, run.window());
+        if self.is_before_11() || self.slots[&id].schedule.definition.liveness.owes == Owes::Latest {
+            return window;
+        }
+        let earlier = self.rows_before(id, (work.start_at, Series::LAST));
+        let start = instants_in(earlier, window).next().unwrap_or(window.start);
+        let mut borders = instants_in(self.rows_from(id, start.next()), window).peekable();
+        while let Some((end, next)) = borders.next().zip(borders.peek().copied()) {
+            if !work.is_needed_for(Window::new(end, next)) {
+                return Window::new(start, end);
+            }
+        }
+        Window::new(start, window.end)
     }
 
     /// The stale marks that late upstream work causes in done periods whose rows are dropped.
@@ -283,13 +304,19 @@ impl State {
 }
 
 impl LateWork {
-    /// Reports whether a run from its first instant on needed it.
+    /// Reports whether a window from its first instant on needed it.
     ///
     /// The hourly work of 15:00 is needed by the daily run of the next 02:30, whose window has it. The daily work of 00:00
     /// is needed by the hourly runs from 00:00 to 23:00.
-    fn is_needed_by(&self, run: &Run) -> bool {
-        run.window_start_at < self.last_at || run.nominal_at < self.next_at
+    fn is_needed_for(&self, window: Window) -> bool {
+        window.start < self.last_at || window.end < self.next_at
     }
+}
+
+/// The instants among some rows, until one lies outside a window.
+fn instants_in<'a>(rows: impl Iterator<Item = &'a Run>, window: Window) -> impl Iterator<Item = UnixMillis> {
+    let inside = rows.take(READ_MAX).take_while(move |run| window.has(run.nominal_at));
+    inside.filter(|run| run.series() == Series::Timing).map(|run| run.nominal_at)
 }
 
 fn has_done_its_window(run: &Run) -> bool {
