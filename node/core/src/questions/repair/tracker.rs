@@ -163,7 +163,14 @@ impl Tracker {
         let is_planned = |window| planned.is_some_and(|planned| touches(&planned.owed, window));
         let mut triggers = state.unknown_runs(schedule.id).chain(state.failed_trigger(schedule));
         let minds_stale = self.mode == Mode::Stale || schedule.definition.liveness.owes == Owes::Each;
+        let is_doubted = || {
+            let shown = state.periods_shown(schedule.id);
+            shown
+                .ending_in(self.range)
+                .any(|span| span.kind.is_owed() && schedule.has_open_doubt(span.window()))
+        };
         periods.spans(Window::ALL).any(|span| span.kind.is_owed() && is_planned(span.window()))
+            || (self.mode != Mode::Done && planned.is_some() && is_doubted())
             || periods
                 .spans(self.range)
                 .any(|span| periods.presses(&span) || span.kind == PeriodKind::Unknown)
