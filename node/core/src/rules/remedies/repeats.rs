@@ -2,8 +2,8 @@
 //!
 //! - REPEAT-1: a repeat has the definition of the run that it repeats, and is a row of its own. The repeated row stays as
 //!   it is.
-//! - REPEAT-2: a repeat gets the parts of the window that are left. Only that of a success gets the whole window again. It never
-//!   gets time that another run holds (COVER-1): if that run waits, it is the answer.
+//! - REPEAT-2: a repeat gets the parts of the window that are left, and all of a failed period that ends with it. Only that of a success
+//!   gets the whole window again. It never gets time that another run holds (COVER-1): if that run waits, it is the answer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -190,17 +190,17 @@ impl State {
             return if PeriodState::of(kind).admits(consent) { Ok(Vec::new()) } else { refusal(kind) };
         }
         let periods = self.periods_alone(run.schedule);
-        let mut left = self.admitted(schedule, &periods, window, consent);
+        // Another run has failed for this time and for more. A part of its window would not have its key (KEY-1).
+        let failed = periods.period_at(window.end).filter(|(_, kind)| *kind == PeriodKind::Failed);
+        let start = failed.map_or(window.start, |(period, _)| period.start.min(window.start));
+        let mut left = self.admitted(schedule, &periods, Window::new(start, window.end), consent);
+        if let Some((later, _)) = failed.filter(|(period, _)| period.end > window.end) {
+            cut_out(&mut left, later);
+        }
         // The dismissal of a merged period ends its doubt, but the run that stood for it may still have done the work.
         if matches!(run.state.ending(), Some(Ending::Succeeded | Ending::Merged { .. })) {
             let dismissed = periods.parts(window, |kind| kind == PeriodKind::Dismissed);
             dismissed.into_iter().for_each(|it| cut_out(&mut left, it));
-        }
-        // A later run has failed for this time, too. A part of its window would not have its key (KEY-1).
-        if let Some((period, PeriodKind::Failed)) = periods.period_at(window.end)
-            && period.end > window.end
-        {
-            cut_out(&mut left, period);
         }
         match self.state_of_window(run) {
             Some(kind) if left.is_empty() && PeriodState::of(kind).admits(consent) => {
