@@ -10,6 +10,8 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use pb::step::Action;
 
+use crate::doubts::DoubtedWork;
+use crate::items::listed;
 use crate::names::{self, short};
 use crate::steps;
 use crate::words::{counted, time};
@@ -61,6 +63,10 @@ pub(crate) struct Undecided {
     counts: BTreeMap<Fate, u64>,
     /// Number of the periods that have had no attempt. A repair gives adjoining ones one run (REPAIR-4).
     missed: u64,
+    /// The schedules that have skipped the paused periods, too, as a list. An answer settles theirs with these.
+    followers: String,
+    /// The steps that record the oldest periods in doubt as done, or run them. A plain repair leaves those out.
+    of_doubt: Option<[pb::Step; 2]>,
     /// True if the details of older periods were given up.
     may_be_more: bool,
     pub(crate) first: UnixMillis,
@@ -81,13 +87,24 @@ impl Undecided {
                 schedule: names::schedule_name(&schedule.key),
                 counts: BTreeMap::new(),
                 missed: 0,
+                followers: String::new(),
+                of_doubt: None,
                 may_be_more: false,
                 first: if is_folded { periods.start.next() } else { periods.first },
                 last: periods.end,
             });
-            *sum.counts.entry(Fate::of(schedule, periods.window(), kind)).or_default() +=
-                u64::from(periods.count);
+            let fate = Fate::of(schedule, periods.window(), kind);
+            *sum.counts.entry(fate).or_default() += u64::from(periods.count);
+            if fate == Fate::Doubted && sum.of_doubt.is_none() {
+                let doubted = DoubtedWork::between(state, schedule, periods.first, periods.end);
+                sum.of_doubt = doubted.first().map(|work| work.steps(schedule, ""));
+            }
             sum.missed += u64::from(if kind == PeriodKind::Missed { periods.count } else { 0 });
+            if kind == PeriodKind::Paused && sum.followers.is_empty() {
+                let downstream = state.downstream(state.declared(schedule.id));
+                sum.followers =
+                    listed(downstream.iter().filter_map(|id| Some(&*state.schedule(*id)?.key.name)));
+            }
             sum.may_be_more |= is_folded;
             sum.last = periods.end;
         }
@@ -118,16 +135,24 @@ impl Undecided {
             )
         };
         let range = (self.first, self.last);
+        let also = match &*self.followers {
+            "" => String::new(),
+            names => format!(", and the paused ones also in {names}"),
+        };
         let mut all = vec![
             answer(
                 Action::OweEach,
                 "each",
                 "If every run matters, as for invoices, leave these periods to a repair",
             ),
-            answer(Action::OweLatest, "latest", "If the newest run is enough, as for a backup, give them up"),
+            answer(
+                Action::OweLatest,
+                "latest",
+                &format!("If the newest run is enough, as for a backup, give them up{also}"),
+            ),
         ];
         let has = |fate| self.counts.contains_key(&fate);
-        if has(Fate::Unfinished) || has(Fate::Doubted) {
+        if has(Fate::Unfinished) {
             let command = steps::repair_within(&self.schedule, range, "").command;
             let sharing = if self.missed > 1 {
                 " (missed ones share a run, and are then asked about as merged)"
@@ -135,6 +160,11 @@ impl Undecided {
                 ""
             };
             all.push(steps::advice(format!("Or run only those that were left unfinished{sharing}"), command));
+        }
+        if let Some([record, run]) = &self.of_doubt {
+            let checked = "Or check the work in doubt. If it was done, record that";
+            all.push(steps::advice(checked, record.command.clone()));
+            all.push(steps::advice("Or, if it was not done, run it again", run.command.clone()));
         }
         if has(Fate::Restored) {
             let name = short(&self.schedule);
@@ -146,7 +176,11 @@ impl Undecided {
                 steps::backfill(&self.schedule, range, ""),
             ));
         }
-        all.push(steps::dismiss(&self.schedule, range, "Or give up only these periods, and be asked again"));
+        all.push(steps::dismiss(
+            &self.schedule,
+            range,
+            &format!("Or give up only these periods{also}, and be asked again"),
+        ));
         all
     }
 }
@@ -160,6 +194,8 @@ mod tests {
             schedule: "namespaces/default/schedules/pay".into(),
             counts: [(fate, 3)].into(),
             missed,
+            followers: String::new(),
+            of_doubt: None,
             may_be_more: false,
             first: UnixMillis(1000),
             last: UnixMillis(3000),

@@ -195,6 +195,23 @@ async fn undecided_2_merged_periods_keep_the_report_unclean_until_a_person_answe
 }
 
 #[belfry_limit::test(paused)]
+async fn the_answers_that_give_up_a_pause_name_the_schedules_downstream() {
+    let desk = Desk::start(|_| {}).await;
+    let after = vec![pb::After { schedule: "invoices".into(), ..Default::default() }];
+    let schedule = Some(pb::Schedule { after, timing: None, ..schedule() });
+    let create = pb::CreateScheduleRequest { schedule, ..creation("team", "mail") };
+    desk.alone.schedules().create_schedule(create).await.unwrap();
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "x".into(), ..Default::default() };
+    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+    pass(&desk.alone, 2 * MINUTE).await;
+    desk.pause_and_resume().await;
+    let steps = desk.attention().await.concerns.remove(0).steps;
+    let naming: Vec<_> = steps.into_iter().filter(|step| step.text.contains("also in mail")).collect();
+    assert_eq!(actions(&naming), [Do::OweLatest, Do::Dismiss]);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn the_question_says_that_the_periods_of_a_cancelled_run_never_ran() {
     let mut desk = Desk::start(|_| {}).await;
     pass(&desk.alone, 4 * MINUTE).await;
