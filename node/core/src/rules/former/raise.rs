@@ -61,6 +61,13 @@ impl Step<'_> {
             }
         }
         if gains(Feature::Periods) {
+            // Level 9 has left the mark on done time that a late result made owed. No repair could clear it.
+            for id in self.state.stale_schedules().collect::<Vec<_>>() {
+                let stored =
+                    self.state.slots[&id].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+                let undone: Vec<_> = stored.map(|it| it.window()).collect();
+                self.state.clear_stale_windows(id, &undone);
+            }
             // Deleted namesakes take places now, and reruns get their order.
             let waiting = self.state.slots.iter().filter(|(_, slot)| slot.is_active());
             for id in waiting.map(|(id, _)| id).collect::<Vec<_>>() {
