@@ -15,5 +15,6 @@ mod properties;
 mod restoration;
 mod retention;
 mod script;
+mod sharing;
 
 use script::group;

@@ -56,7 +56,7 @@ pub struct Schedule {
     /// Its deletion. It stays for the rows and answers that name it.
     pub deletion: Option<Box<Deletion>>,
     /// Rare data, without memory for schedules that have none (see [`Schedule::rare`]).
-    rare: Option<Box<Rare>>,
+    rare: Option<Arc<Rare>>,
 }
 
 /// The deletion of a schedule. It is no [rare data](Rare), because every reminder ends so.
@@ -214,8 +214,22 @@ impl Schedule {
     /// Changes the data that few schedules have.
     pub fn change_rare(&mut self, change: impl FnOnce(&mut Rare)) {
         let mut rare = self.rare.take().unwrap_or_default();
-        change(&mut rare);
+        change(Arc::make_mut(&mut rare));
         self.rare = Some(rare).filter(|rare| !rare.is_empty());
+    }
+
+    /// Keeps its rare data, or else its coverage, only once if `last` is equal, and then becomes `last`.
+    ///
+    /// Without executors, a million schedules merge the same instants. Their lists would take a third of the memory.
+    pub(crate) fn share_rare(&mut self, last: &mut Option<Arc<Rare>>) {
+        if self.rare == *last {
+            return self.rare.clone_from(last);
+        }
+        let coverage = last.as_ref().and_then(|it| it.coverage.as_ref());
+        if let Some(equal) = coverage.filter(|it| Some(&***it) == self.coverage()) {
+            self.change_rare(|rare| rare.coverage = Some(equal.clone()));
+        }
+        last.clone_from(&self.rare);
     }
 
     /// Its [occurrences](Rare::occurrences), if it has had rows and now gets a timing that moves. They are the line
@@ -342,8 +356,8 @@ impl Schedule {
     /// Replaces each of its [definitions](Self::definitions).
     pub(crate) fn map_definitions(&mut self, mut map: impl FnMut(&Arc<Definition>) -> Arc<Definition>) {
         self.definition = map(&self.definition);
-        for retired in self.rare.iter_mut().flat_map(|rare| rare.retired.values_mut()) {
-            *retired = map(retired);
+        if !self.rare().retired.is_empty() {
+            self.change_rare(|rare| rare.retired.values_mut().for_each(|retired| *retired = map(retired)));
         }
     }
 

@@ -91,6 +91,7 @@ impl Step<'_> {
         self.add_row(Run { scheduled_at, window_start_at: window.start, state, ..due });
         tally.created += 1;
         tally.late += u32::from(is_late);
+        let merged_before = tally.merged;
         if let Some(reason) = skipped {
             tally.skipped += 1;
             self.note_skipped(id, reason);
@@ -101,6 +102,9 @@ impl Step<'_> {
             self.queue(id, fates, tally);
         }
         self.reconcile(schedule);
+        if tally.merged > merged_before {
+            self.state.slot_mut(schedule).schedule.share_rare(&mut self.last_merged);
+        }
     }
 
     /// Counts and books a row that was made as SKIPPED.

@@ -195,6 +195,16 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Lets a new schedule know the occurrences that its deleted namesake has had, so that no changed holiday repeats one.
+    pub(crate) fn inherit_occurrences(&self, new: &mut Schedule) {
+        if new.definition.timing.moves && !self.is_before_11() {
+            let former = self.deleted_named(&new.key).next();
+            let alike = former.filter(|it| it.definition.timing == new.definition.timing);
+            let occurrences = alike.map(|it| it.rare().occurrences.clone()).unwrap_or_default();
+            new.change_rare(|rare| rare.occurrences = occurrences);
+        }
+    }
+
     /// RUN-1: refuses an instant that has its row. That happens when a fire is committed between the reading
     /// and the writing of an edit, or when the clock of this leader is behind that of the former one.
     fn after_watermark(&self, id: ScheduleId, next: Option<UnixMillis>) -> Result<(), Rejection> {

@@ -66,16 +66,6 @@ impl State {
         (deleted.deleted_at()?.plus(RETIRED_FOR) >= now && !self.is_before_11()).then_some(deleted)
     }
 
-    /// Lets a new schedule know the occurrences that its deleted namesake has had, so that no changed holiday repeats one.
-    pub(super) fn inherit_occurrences(&self, new: &mut Schedule) {
-        if new.definition.timing.moves && !self.is_before_11() {
-            let former = self.deleted_named(&new.key).next();
-            let alike = former.filter(|it| it.definition.timing == new.definition.timing);
-            let occurrences = alike.map(|it| it.rare().occurrences.clone()).unwrap_or_default();
-            new.change_rare(|rare| rare.occurrences = occurrences);
-        }
-    }
-
     /// Reports whether a new group has an item that its recently deleted namesake did not list, and that has no past of its own.
     pub(crate) fn is_added_at_return(&self, group: &Schedule, item: &str) -> bool {
         let former = self.recently_deleted(&group.key, group.created_at);

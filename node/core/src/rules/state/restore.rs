@@ -16,13 +16,16 @@ impl State {
     pub fn restore(records: impl IntoIterator<Item = Record>) -> Result<State, RestoreError> {
         let mut state = State::default();
         let (mut names, mut answers) = (NameList::default(), AnswerList::default());
-        let (mut runs, mut timed) = (Vec::new(), Vec::new());
+        let (mut runs, mut timed, mut last_rare) = (Vec::new(), Vec::new(), None);
         let (mut kept, mut before_their_keepers) = (KeptDefinitions::default(), Vec::new());
         for record in records {
             match record {
                 Record::Totals(totals) => state.totals = *totals,
                 Record::Schedule(mut schedule) => match kept.complete(&mut schedule) {
-                    Ok(()) => state.restore_schedule(*schedule, &mut names, &mut timed)?,
+                    Ok(()) => {
+                        schedule.share_rare(&mut last_rare);
+                        state.restore_schedule(*schedule, &mut names, &mut timed)?;
+                    }
                     Err(_) => before_their_keepers.push(schedule),
                 },
                 Record::Run(run) => runs.push(run),

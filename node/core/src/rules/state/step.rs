@@ -14,6 +14,7 @@ use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::{LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::data::recovery::Standstill;
+use crate::data::schedule::Rare;
 use crate::rules::State;
 
 /// One command that is being applied.
@@ -46,6 +47,8 @@ pub(crate) struct Step<'a> {
     pub(crate) left_out: Option<Rejection>,
     /// The links of a declaration were checked as a whole. Those of a half-applied set may break the rules.
     pub(crate) are_links_checked: bool,
+    /// The rare data of the schedule that has merged a row last, which the next one may [share](crate::Schedule::share_rare).
+    pub(crate) last_merged: Option<Arc<Rare>>,
     /// The two definitions that were compared last. All items of a schedule have the same two, which may be large.
     compared: Option<([Arc<Definition>; 2], Edit)>,
 }
@@ -77,6 +80,7 @@ impl<'a> Step<'a> {
             leaving: Vec::new(),
             left_out: None,
             are_links_checked: false,
+            last_merged: None,
             compared: None,
         }
     }
