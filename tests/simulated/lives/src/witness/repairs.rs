@@ -92,9 +92,10 @@ impl Witness {
         let links = self.declared(name).definition.links();
         let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
         let newest_input = inputs().map(|input| input.succeeded).max();
-        // A plan has the runs downstream of its work, even if that work then breaks off, is refused or is given up.
+        // A plan has the runs downstream of its work, even if that work then fails, is refused or is given up.
         let is_rerun = |second: &super::Second| {
-            second.may_refresh || second.is_broken || (second.planned_at.is_some() && second.is_waived)
+            let is_left = second.is_waived || (second.failed.is_some() && second.done.is_none());
+            second.may_refresh || second.is_broken || (second.planned_at.is_some() && is_left)
         };
         let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
         let follows_refusal =
