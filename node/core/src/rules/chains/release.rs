@@ -347,7 +347,13 @@ impl State {
             // It may also have taken in more rows than the older one and its predecessors.
             let has_further = older.is_remedy() || newer.merged_count > older.merged_count.saturating_add(1);
             let is_inside = has_further && !self.overlooks_hidden_instants();
+            // An owned item may have been retired at instants of a timing that an edit has replaced since.
+            let may_have_left = schedule.item().is_some()
+                && older.generation != newer.generation
+                && self.retires_on_removal(schedule)
+                && !self.is_before_11();
             (newer.merged_count > 0 && (adjoins || is_inside))
+                || may_have_left
                 || (is_widened && (adjoins || !self.overlooks_hidden_instants()))
                 || self.has_passed_instant(schedule, between)
         };
