@@ -167,6 +167,12 @@ impl Life {
             let repeats: Vec<_> = open.filter(|run| run.rare.repeats.is_some()).map(|run| run.id).collect();
             repeats.into_iter().for_each(|run| self.witness.force(run));
         }
+        if !self.state().has(Feature::HiddenInstants) && self.first_level < self.last_level {
+            let open = self.schedules().flat_map(|it| self.state().active_runs(it.id));
+            let released: Vec<_> =
+                open.filter(|run| self.state().waits_of(run).is_empty()).map(|run| run.id).collect();
+            released.into_iter().for_each(|run| self.witness.keep_judgement(run));
+        }
         if self.first_level < self.last_level && self.ordinary.is_some() {
             self.forget_former_level();
         }

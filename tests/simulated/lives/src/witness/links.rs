@@ -35,7 +35,10 @@ impl Witness {
         if offer.run.trigger == Trigger::Manual || offer.run.window().is_empty() {
             return self.check_by_hand(offer);
         }
-        if self.forced.contains(&offer.run.id) || offer.run.is_hastened() {
+        if self.forced.contains(&offer.run.id)
+            || offer.run.is_hastened()
+            || self.judged_formerly.contains(&offer.run.id)
+        {
             return Ok(());
         }
         self.check_released(offer)?;
@@ -247,7 +250,7 @@ impl Witness {
         let input = self.input(link, window.clone()).start..window.end;
         self.books_of(&link.schedule).any(|(name, book)| {
             let mut planned =
-                input.clone().filter(|at| book.at(*at).planned_at.is_some() && book.at(*at).done.is_none());
+                input.clone().filter(|at| book.at(*at).planned_by.is_some() && book.at(*at).done.is_none());
             planned.any(|at| self.is_needless(name, book.period_at(at)))
         })
     }

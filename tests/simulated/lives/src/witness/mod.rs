@@ -77,6 +77,10 @@ pub(crate) struct Witness {
     events: u32,
     /// The repairs with a run that has failed for good.
     failed_repairs: BTreeSet<Trigger>,
+    /// Number of repairs that people have asked for.
+    repair_count: u32,
+    /// The runs that a level below 10 has released. It may have overlooked upstream instants, and a raise keeps its notes.
+    judged_formerly: BTreeSet<RunId>,
     /// The second of the last command of a person.
     last_word_at: u64,
     /// The runs that this command has made.
@@ -156,8 +160,8 @@ struct Second {
     is_skipped: bool,
     /// A person has asked to reprocess it.
     may_redo: bool,
-    /// The second at which the plan of a repair first had it as owed.
-    planned_at: Option<u64>,
+    /// The number of the first repair whose plan had it as owed.
+    planned_by: Option<u32>,
     /// The plan of a repair has it as stale.
     may_refresh: bool,
     /// The end of the window that did it. `None` for a trigger and for work by hand, which wait for no input.
@@ -260,7 +264,7 @@ impl Witness {
                 || (book.at(at).is_merged && run.is_remedy() && book.at(at).was_lost)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 // The cluster does not count the work of a deleted namesake or for a merged period, so a failure to redo it is a failure.
-                || (offer.is_repair && book.at(at).may_redo && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed || book.at(at).is_merged))
+                || ((offer.is_repair || offer.may_be_widened()) && book.at(at).may_redo && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed || book.at(at).is_merged))
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
         if let Some(at) =

@@ -45,7 +45,7 @@ impl Witness {
             return;
         }
         let may_grow = target.resumes || (self.shares_runs(name) && !self.has_one_state);
-        let now = self.last_word_at;
+        let (now, number) = (self.last_word_at, self.repair_count);
         let book = self.book_mut(name);
         let owed = target.windows.owed.iter().copied().chain(replaced.iter().map(|it| it.run.window()));
         let planned: Vec<_> = owed.filter(|window| !window.is_empty()).map(seconds_of).collect();
@@ -56,7 +56,7 @@ impl Witness {
             {
                 seconds.end += 1;
             }
-            book.within(seconds).iter_mut().for_each(|second| _ = second.planned_at.get_or_insert(now));
+            book.within(seconds).iter_mut().for_each(|second| _ = second.planned_by.get_or_insert(number));
         }
         if mode == Mode::Stale {
             for window in &target.windows.stale {
@@ -95,7 +95,7 @@ impl Witness {
         // A plan has the runs downstream of its work, even if that work then fails, is refused or is given up.
         let is_rerun = |second: &super::Second| {
             let is_left = second.is_waived || (second.failed.is_some() && second.done.is_none());
-            second.may_refresh || second.is_broken || (second.planned_at.is_some() && is_left)
+            second.may_refresh || second.is_broken || (second.planned_by.is_some() && is_left)
         };
         let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
         let follows_refusal =
@@ -112,7 +112,7 @@ impl Witness {
                 {
                     return breach("REPAIR-1: fresh work runs again", details);
                 }
-                None if second.planned_at.is_none() && !second.may_refresh => {
+                None if second.planned_by.is_none() && !second.may_refresh => {
                     return breach("REPAIR-2: work outside the plan runs", details);
                 }
                 Some(_) | None => {}
@@ -123,7 +123,7 @@ impl Witness {
         }
         let seconds = seconds_of(run.window());
         // REPAIR-7: a repair that fills the gap between two others takes no time from them.
-        let is_of_earlier_plan = |at| book.at(at).planned_at.is_some_and(|it| it < self.last_word_at);
+        let is_of_earlier_plan = |at| book.at(at).planned_by.is_some_and(|it| it < self.repair_count);
         let stays_apart = |former| former != run.trigger && seconds.clone().any(is_of_earlier_plan);
         if book.repaired_until.is_some_and(|(end, former)| end == run.window_start_at && !stays_apart(former))
             && !book.at(seconds.start).may_refresh

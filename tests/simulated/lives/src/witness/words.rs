@@ -15,6 +15,7 @@ impl Witness {
     /// Hears a command that was accepted. `named` is the run that it names, and `made` are the runs that it has made.
     pub(crate) fn hear(&mut self, now: u64, action: &Action, named: Option<&Offer>, made: &[Offer]) {
         self.last_word_at = now;
+        self.repair_count += u32::from(matches!(action, Action::Repair { .. }));
         self.last_made = made.iter().map(|offer| offer.run.id).collect();
         self.books.values_mut().for_each(|book| book.repaired_until = None);
         for trigger in made.iter().filter(|offer| offer.run.trigger == Trigger::Manual) {
@@ -181,6 +182,11 @@ impl Witness {
     /// Takes a repeat for one that a person has asked for, whatever its input is.
     pub(crate) fn force(&mut self, run: belfry_core::RunId) {
         self.forced.insert(run);
+    }
+
+    /// Takes the judgement of a former level about a released run as it is.
+    pub(crate) fn keep_judgement(&mut self, run: belfry_core::RunId) {
+        self.judged_formerly.insert(run);
     }
 
     /// Lets the items that are removed return as new ones, even before the next instant. Their work is given up.
