@@ -18,6 +18,10 @@ use crate::rules::{State, Step};
 /// Number of upstream coverages that one chore reads for excuses. Further periods become owed, and the guard skips their runs.
 const EXCUSES_READ_MAX: usize = 1024;
 
+/// Number of upstream items that each removed item asks for an open pause. A link skips a period only if all items were paused, so
+/// these stand for the rest.
+const PAUSES_READ_MAX: usize = 64;
+
 impl Step<'_> {
     /// Marks periods as owed that were skipped because of a schedule, when that schedule does the work of their time after all.
     /// It is called before the window is booked.
@@ -115,7 +119,7 @@ impl State {
         let (mut seen, mut next) = (BTreeSet::new(), vec![schedule]);
         while let Some(below) = next.pop() {
             for (upstream, _) in self.named_by(below).filter(|(it, _)| seen.insert(it.id)) {
-                if self.with_items(upstream).any(is_open) {
+                if self.items_under(upstream).take(PAUSES_READ_MAX).chain([upstream]).any(is_open) {
                     return true;
                 }
                 next.push(upstream);
