@@ -128,6 +128,11 @@ fn lives_with_rare_crossings_of_edits_and_waiting_runs() {
     ]);
 }
 
+#[test]
+fn lives_whose_consent_after_a_restore_reaches_downstream() {
+    check_both(&[26_033_475, 21_016_008]);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);
