@@ -61,6 +61,7 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         agreed: coverage.agreed.iter().map(doubt).collect(),
         doubled_unix_ms: coverage.doubled.iter().map(|at| at.0).collect(),
         stale: coverage.stale.iter().map(stale).collect(),
+        stale_if_done: coverage.stale_if_done.iter().map(stale).collect(),
         stale_attempts: coverage.stale_attempts.iter().map(|(run, token)| (run.0, token.0)).collect(),
         awaited: coverage.awaited.iter().map(awaited).collect(),
         stretches: encode_stretches(&coverage.stretches),
@@ -90,6 +91,7 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
     let window =
         |it: &pb::coverage::Stale| Window::new(UnixMillis(it.start_unix_ms), UnixMillis(it.end_unix_ms));
     coverage.stale = stored.stale.iter().map(window).collect();
+    coverage.stale_if_done = stored.stale_if_done.iter().map(window).collect();
     coverage.stale_attempts =
         stored.stale_attempts.into_iter().map(|(run, token)| (RunId(run), FencingToken(token))).collect();
     coverage.doubts = stored.doubts.into_iter().map(decode_doubt).collect::<Result<_, _>>()?;

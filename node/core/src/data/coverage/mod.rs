@@ -63,6 +63,8 @@ pub struct Coverage {
     pub undecided: Vec<Stretch>,
     /// The doubts that a person has answered for runs which are still to come. Feature level 11.
     pub agreed: BTreeMap<Window, Doubt>,
+    /// Time whose input came late for a run that may have done it: one under way, or a merged one. In order. Feature level 11.
+    pub stale_if_done: Vec<Window>,
 }
 
 impl Coverage {
@@ -74,8 +76,10 @@ impl Coverage {
         are_valid(&self.stretches)
             && are_valid(&self.restored)
             && are_valid(&self.undecided)
-            && self.stale.iter().all(|window| !window.is_empty())
-            && self.stale.is_sorted_by(|one, next| one.end <= next.start)
+            && [&self.stale, &self.stale_if_done].into_iter().all(|all| {
+                all.iter().all(|window| !window.is_empty())
+                    && all.is_sorted_by(|one, next| one.end <= next.start)
+            })
     }
 
     /// Makes a window one period of a kind, whatever it was.

@@ -3,6 +3,7 @@
 //! They are a list beside the stretches, because the borders of done periods are not stored.
 
 use super::{Coverage, Window};
+use crate::data::repair::joined;
 
 /// Number of stale windows of one schedule: 4 KiB. Beyond it, old windows are joined.
 pub const STALE_MAX: usize = 256;
@@ -20,18 +21,42 @@ impl Coverage {
         self.stale.splice(place..place, done);
     }
 
+    /// Marks the done parts of a window as stale, and the others as [stale if done](Self::stale_if_done).
+    pub(crate) fn mark_all_stale(&mut self, window: Window) {
+        self.mark_stale(window);
+        let from = self.stretches.partition_point(|stretch| stretch.end <= window.start);
+        let undone = self.stretches[from..].iter().take_while(|stretch| stretch.start < window.end);
+        self.mark_stale_if_done(undone.map(|stretch| stretch.window().within(window)).collect());
+    }
+
+    /// Notes that some windows are [stale if done](Self::stale_if_done).
+    pub(crate) fn mark_stale_if_done(&mut self, windows: Vec<Window>) {
+        if !windows.is_empty() {
+            self.stale_if_done = joined(self.stale_if_done.iter().copied().chain(windows));
+        }
+    }
+
+    /// Takes the time of a window out of that which is stale if done, and gives it.
+    pub(crate) fn take_stale_if_done(&mut self, window: Window) -> Vec<Window> {
+        let inside = joined(self.stale_if_done.iter().map(|it| it.within(window)));
+        cut_out(&mut self.stale_if_done, window);
+        inside
+    }
+
     /// Takes the marks from the time of a window.
     pub(crate) fn clear_stale(&mut self, window: Window) {
         cut_out(&mut self.stale, window);
     }
 
-    /// Keeps the list within its limit, and drops no mark. Windows that adjoin are joined first, because that marks no
+    /// Keeps the lists within their limit, and drops no mark. Windows that adjoin are joined first, because that marks no
     /// further time.
     pub(crate) fn fold_stale(&mut self) {
-        while self.stale.len() > STALE_MAX {
-            let adjoining = self.stale.array_windows().position(|[older, newer]| older.end == newer.start);
-            let place = adjoining.unwrap_or(0);
-            self.stale[place].end = self.stale.remove(place + 1).end;
+        for all in [&mut self.stale, &mut self.stale_if_done] {
+            while all.len() > STALE_MAX {
+                let adjoining = all.array_windows().position(|[older, newer]| older.end == newer.start);
+                let place = adjoining.unwrap_or(0);
+                all[place].end = all.remove(place + 1).end;
+            }
         }
     }
 }

@@ -446,6 +446,9 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
             out.each(coverage.undecided.iter(), write_stretch)
         })
         .unless_default(94, coverage.agreed.len(), |out, _| out.each(coverage.agreed.iter(), write_doubt))
+        .unless_default(95, &coverage.stale_if_done[..], |out, all| {
+            out.each(all.iter(), |out, window| out.signed(window.start.0).signed(window.end.0))
+        })
 }
 
 fn write_doubt(out: Canonical, (window, doubt): (&Window, &Doubt)) -> Canonical {

@@ -19,8 +19,14 @@ impl Step<'_> {
         let windows: Vec<_> = given_up.iter().map(|span| span.window()).collect();
         self.rebook(id, &windows, PeriodKind::dismissed);
         self.state.end_doubts(id, &windows);
-        if !self.state.slots[&id].schedule.undecided().is_empty() {
-            self.state.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.decide(*it)));
+        let coverage = self.state.slots[&id].schedule.coverage();
+        if coverage.is_some_and(|it| !it.undecided.is_empty() || !it.stale_if_done.is_empty()) {
+            self.state.change_coverage(id, |coverage| {
+                for window in &windows {
+                    coverage.decide(*window);
+                    coverage.take_stale_if_done(*window);
+                }
+            });
         }
         self.take_up_periods(id, windows);
         // A failed trigger has no period. The dismissal answers it, too.

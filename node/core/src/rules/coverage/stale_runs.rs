@@ -7,7 +7,8 @@
 //! copied from the rows. Where retention has dropped those, a schedule gets the window of the upstream work.
 //!
 //! - STALE-1: every run that upstream work has overtaken is stale, rerun or dismissed.
-//! - STALE-2: of a run for several periods, only those are stale that needed the work, unless the newest run is enough.
+//! - STALE-2: of a run for several periods, only those are stale that needed the work, unless the newest run is enough. A period
+//!   that the run may have done becomes stale when its success or a person's record says that it has.
 
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
@@ -45,9 +46,11 @@ impl Step<'_> {
         }
         let (found, rest, read) = self.state.overtaken_by(id, work);
         self.spend(read / READS_PER_ROW);
+        let mark = if self.state.is_before_11() { Coverage::mark_stale } else { Coverage::mark_all_stale };
         if found != Coverage::default() {
             self.state.change_coverage(id, |coverage| {
-                found.stale.into_iter().for_each(|window| coverage.mark_stale(window));
+                found.stale.into_iter().for_each(|window| mark(coverage, window));
+                coverage.mark_stale_if_done(found.stale_if_done);
                 coverage.stale_attempts.extend(found.stale_attempts);
             });
         }
@@ -60,14 +63,14 @@ impl Step<'_> {
         let schedule = &self.state.slots[&run.schedule].schedule;
         let Some(coverage) = schedule.coverage() else { return };
         let marked = coverage.stale_attempts.get(&id).copied();
-        if coverage.stale.is_empty() && marked.is_none() {
+        if coverage.stale.is_empty() && coverage.stale_if_done.is_empty() && marked.is_none() {
             return;
         }
         let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
         let is_stale =
             has_done_its_window(run) && run.state.lease().is_some_and(|lease| Some(lease.token) == marked);
         let is_unknown = run.state.is_unknown();
-        let window = run.window();
+        let (window, is_record) = (run.window(), has_succeeded && run.attempt.0 == 0);
         let cleared = match has_succeeded {
             true if self.state.minds_newest_alone(schedule) => {
                 Some(Window::new(Window::ALL.start, window.end))
@@ -79,11 +82,13 @@ impl Step<'_> {
             if !is_unknown {
                 coverage.stale_attempts.remove(&id);
             }
-            if let Some(cleared) = cleared {
-                coverage.clear_stale(cleared);
-            }
-            if is_stale {
+            let Some(cleared) = cleared else { return };
+            coverage.clear_stale(cleared);
+            let late = if is_unknown { Vec::new() } else { coverage.take_stale_if_done(cleared) };
+            if is_stale && late.is_empty() {
                 coverage.mark_stale(window);
+            } else if is_stale || is_record {
+                late.into_iter().for_each(|part| coverage.mark_all_stale(part));
             }
         });
     }
@@ -168,9 +173,15 @@ impl State {
             let early = run.state.lease().map(|lease| lease.token).filter(|token| *token <= work.token);
             let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
             match early {
-                Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
+                Some(token) if may_succeed => {
+                    found.stale_attempts.insert(run.id, token);
+                    if !self.is_before_11() {
+                        found.mark_stale_if_done(vec![self.needing(run, work)]);
+                    }
+                }
                 Some(_) if has_done_its_window(run) => found.mark_stale(self.needing(run, work)),
-                None if has_done_its_window(run) => found.clear_stale(run.window()),
+                // A record may confirm the work of a merged run, which is as old as that.
+                None if has_done_its_window(run) && !is_record(run) => found.clear_stale(run.window()),
                 Some(_) | None => {}
             }
         }

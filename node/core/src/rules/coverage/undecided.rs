@@ -11,6 +11,7 @@
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::repair::joined;
 use crate::data::run::{Ending, Run, Trigger};
 use crate::data::schedule::{Pause, Schedule};
 use crate::rules::chains::NEAR_MAX;
@@ -174,7 +175,11 @@ impl Step<'_> {
             self.state.change_coverage(id, |coverage| coverage.decide(window));
             if now == PeriodKind::Done {
                 self.book_periods(id, &[periods]);
-                self.state.clear_stale_windows(id, &[window]);
+                self.state.change_coverage(id, |coverage| {
+                    let stale = joined(coverage.stale.iter().map(|it| it.within(window)));
+                    coverage.clear_stale(window);
+                    coverage.mark_stale_if_done(stale);
+                });
                 self.state.note_sign(id, &[window], WorkSign::Merged(self.state.merged_into(id, window.end)));
             } else {
                 self.owe_after_all(id, periods, now);
