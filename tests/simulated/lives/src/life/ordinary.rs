@@ -103,7 +103,7 @@ impl Life {
     /// Tells the witness of effects what the former level has kept no record of.
     pub(super) fn forget_former_level(&mut self) {
         self.effects().forget_signs();
-        let kept: Vec<_> = self.schedules().map(|it| it.key.name.to_string()).collect();
+        let kept = self.schedules().map(|it| (it.key.name.to_string(), second(it.first_window_at))).collect();
         self.effects().forget_pauses_except(&kept);
         if self.state().has(Feature::Doubts) {
             return;

@@ -257,9 +257,11 @@ impl Effects {
         }
     }
 
-    /// Gives up the paused periods of the items that a former level has deleted.
-    pub(crate) fn forget_pauses_except(&mut self, kept: &[String]) {
-        self.periods.iter_mut().for_each(|((own, _), it)| it.is_paused &= kept.contains(own));
+    /// Gives up the paused periods of the items that a former level has deleted. `kept` has the others, each with the second since which it is known.
+    pub(crate) fn forget_pauses_except(&mut self, kept: &BTreeMap<String, u64>) {
+        self.periods
+            .iter_mut()
+            .for_each(|((own, at), it)| it.is_paused &= kept.get(own).is_some_and(|since| since < at));
     }
 
     pub(crate) fn stop(&mut self, part: BackfillId) {
