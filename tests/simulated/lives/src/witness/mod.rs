@@ -264,7 +264,7 @@ impl Witness {
                 || (book.at(at).is_merged && run.is_remedy() && book.at(at).was_lost)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 // The cluster does not count the work of a deleted namesake or for a merged period, so a failure to redo it is a failure.
-                || ((offer.is_repair || offer.may_be_widened()) && book.at(at).may_redo && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed || book.at(at).is_merged))
+                || ((offer.is_repair || offer.may_be_widened()) && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed || book.at(at).is_merged))
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
         if let Some(at) =

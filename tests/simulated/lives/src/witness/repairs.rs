@@ -71,11 +71,20 @@ impl Witness {
             let run = offer.run.id;
             // The record confirms the work of a merged run, or work that the person was asked to check. That keeps the event of its first success.
             let is_checked = self.is_advised && self.has_one_state;
-            let seconds = self.book_mut(&offer.name).within(seconds_of(offer.run.window()));
+            let (name, window, keeps_age) =
+                (offer.name.clone(), seconds_of(offer.run.window()), self.has_one_state);
+            let seconds = self.book_mut(&name).within(window.clone());
+            let before = seconds.to_vec();
             seconds.iter_mut().filter(|it| it.is_merged || is_checked).for_each(|second| second.done = None);
             self.check_once(&offer)?;
             self.note_begin(offer);
             self.end(run, true);
+            // STALE-2: the work is as old as the merged run.
+            for (second, before) in self.book_mut(&name).within(window).iter_mut().zip(before) {
+                if keeps_age && before.is_merged && before.done.is_some() {
+                    (second.done, second.done_for) = (before.done, before.done_for);
+                }
+            }
         }
         Ok(())
     }
