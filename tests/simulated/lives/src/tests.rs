@@ -133,6 +133,16 @@ fn lives_whose_consent_after_a_restore_reaches_downstream() {
     check_both(&[26_033_475, 21_016_008]);
 }
 
+#[test]
+fn a_life_whose_input_is_a_merged_instant_without_a_row() {
+    check(25_087_074..25_087_075);
+}
+
+#[test]
+fn a_life_that_triggers_a_removed_item_with_work_in_doubt() {
+    check_drawn(draw::ordinary_acts, 25_091_661..25_091_662);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);

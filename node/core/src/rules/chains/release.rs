@@ -347,6 +347,11 @@ impl State {
             // It may also have taken in more rows than the older one and its predecessors.
             let has_further = older.is_remedy() || newer.merged_count > older.merged_count.saturating_add(1);
             let is_inside = has_further && !self.overlooks_hidden_instants();
+            // A merged run that has expired leaves one missed period, and only its dropped row knew of the others.
+            let may_have_merged = not_done.is_some_and(|stretch| stretch.kind == PeriodKind::Missed)
+                && newer.is_remedy()
+                && self.run_at(schedule.id, newer.nominal_at, Series::Timing).is_none()
+                && !self.is_before_11();
             // An owned item may have been retired at instants of a timing that an edit has replaced since.
             let may_have_left = schedule.item().is_some()
                 && older.generation != newer.generation
@@ -354,6 +359,7 @@ impl State {
                 && !self.is_before_11();
             (newer.merged_count > 0 && (adjoins || is_inside))
                 || may_have_left
+                || may_have_merged
                 || (is_widened && (adjoins || !self.overlooks_hidden_instants()))
                 || self.has_passed_instant(schedule, between)
         };

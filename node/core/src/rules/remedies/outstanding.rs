@@ -45,6 +45,10 @@ impl State {
         let open = open.map(|run| run.nominal_at);
         let at = match schedule.definition.liveness.owes {
             Owes::Each => left.map(|span| span.first).chain(open).min()?,
+            // The periods since its removal are no work of an item (EACH-7).
+            Owes::Unstated | Owes::Latest if schedule.is_removed() => {
+                left.map(|span| span.end).chain(open).max()?
+            }
             Owes::Unstated | Owes::Latest => {
                 left.map(|span| span.end).chain(open).find(|at| *at == periods.handed_until())?
             }
