@@ -45,6 +45,9 @@ impl Life {
         if self.mistakes().contains_key(act.schedule) {
             return Ok(());
         }
+        if let Some(item) = item {
+            self.excuse_healed_failures(&format!("{}@{item}", act.schedule));
+        }
         self.edit(act.schedule, &Options::from([change.clone()]))?;
         if self.files[act.schedule][change.0] == change.1 {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
@@ -57,6 +60,16 @@ impl Life {
             }
         }
         Ok(())
+    }
+
+    /// Gives up the failures of an item that a success has healed before the raise. They count as dismissed, and do not keep it.
+    fn excuse_healed_failures(&mut self, name: &str) {
+        let Some(item) = self.named(name).map(|it| it.id) else { return };
+        if self.first_level < Feature::Periods.level() {
+            let shown =
+                self.state().periods_shown(item).parts(Window::ALL, |kind| kind == PeriodKind::Dismissed);
+            shown.into_iter().for_each(|window| self.effects().excuse(name, window));
+        }
     }
 
     /// Deletes a schedule, and gives up its work so far.

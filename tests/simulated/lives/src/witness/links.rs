@@ -85,6 +85,7 @@ impl Witness {
         };
         let seconds =
             || self.books_of(&link.schedule).flat_map(|(_, book)| whole.clone().map(|at| book.at(at)));
+        let created_at = self.declared(&link.schedule).instants[0];
         for other in self.attempts.values().filter(|other| is_within(&other.offer.name, &link.schedule)) {
             let book = &self.books[&other.offer.name];
             let is_awaited =
@@ -94,7 +95,9 @@ impl Witness {
             let newer = book.at(window.end - 1);
             let has_result = newer.done.is_some() || (link.when == When::Ended && newer.failed.is_some());
             let is_superseded = takes_newer && input.end < window.end && has_result;
-            if !is_superseded && seconds_of(other.offer.run.window()).any(is_awaited) {
+            // The first window may reach back before the creation, but its instant has not come for this run.
+            let is_first = input.end - 1 == created_at && second(other.offer.run.nominal_at) >= window.end;
+            if !is_superseded && !is_first && seconds_of(other.offer.run.window()).any(is_awaited) {
                 return breach("AFTER-1: a run begins beside its input", details(&other.offer.name));
             }
         }
@@ -108,6 +111,9 @@ impl Witness {
             // The cluster does not know the work of a merged run, so a failed rerun is a failure (MERGED-1).
             When::Failed if seconds().any(|it| it.is_merged && it.is_broken) => {}
             When::Failed if seconds().any(|it| it.has_partly_failed && it.done.is_none()) => {}
+            // A backfill has had instants before the creation.
+            When::Failed
+                if input.end - 1 <= created_at && self.has_failed_before(&link.schedule, input.end - 1) => {}
             When::Failed => {
                 return breach("AFTER-1: a run for a failure begins without one", details(&link.schedule));
             }
@@ -144,6 +150,14 @@ impl Witness {
             }
         }
         Ok(())
+    }
+
+    /// Reports whether the last work of a schedule before a second has failed.
+    fn has_failed_before(&self, name: &str, end: u64) -> bool {
+        self.books_of(name).any(|(_, book)| {
+            let mut periods = book.borders.range(..end).rev().map(|at| book.at(*at));
+            periods.find(|it| it.done.is_some() || it.failed.is_some()).is_some_and(|it| it.done.is_none())
+        })
     }
 
     /// The seconds of an upstream schedule that some own seconds need: those up to its newest instant, or that instant alone.
