@@ -10,9 +10,11 @@
 //! - STALE-2: of a run for several periods, only those are stale that needed the work, unless the newest run is enough. A period
 //!   that the run may have done becomes stale when its success or a person's record says that it has.
 
+use std::collections::BTreeSet;
+
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
-use crate::data::coverage::{Coverage, PeriodKind, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Stretch, Window};
 use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
@@ -188,23 +190,27 @@ impl State {
         (found, rest, read)
     }
 
-    /// The periods of a run that needed some work (STALE-2). The rows of their instants have the borders.
+    /// The periods of a run that needed some work (STALE-2). Its merged rows have their instants, and so has the coverage.
     ///
     /// `post` has merged 01:00 and 02:00 into 03:00, and the input of 01:00 is repaired. A rerun of 03:00 would post that hour twice.
     fn needing(&self, run: &Run, work: LateWork) -> Window {
-        let (id, window) = (run.schedule, run.window());
-        if self.is_before_11() || self.slots[&id].schedule.definition.liveness.owes == Owes::Latest {
+        let (schedule, window) = (&self.slots[&run.schedule].schedule, run.window());
+        if self.is_before_11() || schedule.definition.liveness.owes == Owes::Latest {
             return window;
         }
-        let earlier = self.rows_before(id, (work.start_at, Series::LAST));
-        let start = instants_in(earlier, window).next().unwrap_or(window.start);
-        let mut borders = instants_in(self.rows_from(id, start.next()), window).peekable();
-        while let Some((end, next)) = borders.next().zip(borders.peek().copied()) {
-            if !work.is_needed_for(Window::new(end, next)) {
-                return Window::new(start, end);
-            }
-        }
-        Window::new(start, window.end)
+        let rows = self.rows_from(schedule.id, window.start.next()).take(READ_MAX);
+        let rows =
+            rows.take_while(|it| it.nominal_at < window.end).filter(|it| it.series() == Series::Timing);
+        let stored = schedule.coverage().into_iter().flat_map(|it| it.stretches.iter().chain(&it.undecided));
+        let periods = stored.filter(|it| it.kind.has_periods()).filter_map(|it| it.ending_in(window));
+        let listed = periods.flat_map(Stretch::periods).take(READ_MAX).map(|period| period.end);
+        let instants: BTreeSet<_> = rows.map(|it| it.nominal_at).chain(listed).chain([window.end]).collect();
+        let start =
+            instants.range(..=work.start_at).rfind(|at| **at < window.end).map_or(window.start, |at| *at);
+        let later = || instants.range(start.next()..).copied();
+        let unneeded =
+            later().zip(later().skip(1)).find(|(end, next)| !work.is_needed_for(Window::new(*end, *next)));
+        Window::new(start, unneeded.map_or(window.end, |(end, _)| end))
     }
 
     /// The stale marks that late upstream work causes in done periods whose rows are dropped.
@@ -322,12 +328,6 @@ impl LateWork {
     fn is_needed_for(&self, window: Window) -> bool {
         window.start < self.last_at || window.end < self.next_at
     }
-}
-
-/// The instants among some rows, until one lies outside a window.
-fn instants_in<'a>(rows: impl Iterator<Item = &'a Run>, window: Window) -> impl Iterator<Item = UnixMillis> {
-    let inside = rows.take(READ_MAX).take_while(move |run| window.has(run.nominal_at));
-    inside.filter(|run| run.series() == Series::Timing).map(|run| run.nominal_at)
 }
 
 fn has_done_its_window(run: &Run) -> bool {
