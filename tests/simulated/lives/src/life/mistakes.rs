@@ -143,6 +143,8 @@ impl Life {
                 }
             }
         }
+        // The pause that has skipped those instants may be over.
+        self.note_ended_pauses();
         Ok(())
     }
 

@@ -259,9 +259,12 @@ impl Effects {
 
     /// Gives up the paused periods of the items that a former level has deleted. `kept` has the others, each with the second since which it is known.
     pub(crate) fn forget_pauses_except(&mut self, kept: &BTreeMap<String, u64>) {
-        self.periods
-            .iter_mut()
-            .for_each(|((own, at), it)| it.is_paused &= kept.get(own).is_some_and(|since| since < at));
+        let is_lost = |(own, at): &&(String, u64)| kept.get(own).is_none_or(|since| at <= since);
+        for (own, at) in self.periods.keys().filter(is_lost).cloned().collect::<Vec<_>>() {
+            let follows_pause = self.follows_pause(&own, at);
+            let period = self.period(&own, at);
+            (period.is_paused, period.is_excused) = (false, period.is_excused || follows_pause);
+        }
     }
 
     pub(crate) fn stop(&mut self, part: BackfillId) {

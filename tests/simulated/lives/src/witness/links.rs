@@ -106,7 +106,8 @@ impl Witness {
         let has_begun = last.failed.is_some() || last.was_lost || offer.run.attempt.0 > 0;
         match link.when {
             When::Ended => {}
-            When::Failed if has_begun && seconds().any(|it| it.is_waived && it.done.is_none()) => {}
+            When::Failed
+                if has_begun && seconds().any(|it| it.is_waived && (it.done.is_none() || it.is_merged)) => {}
             When::Failed if seconds().any(|it| it.failed.is_some() && it.done.is_none()) => {}
             // The cluster does not know the work of a merged run, so a failed rerun is a failure (MERGED-1).
             When::Failed if seconds().any(|it| it.is_merged && it.is_broken) => {}

@@ -81,8 +81,9 @@ impl Witness {
             self.end(run, true);
             // STALE-2: the work is as old as the merged run.
             for (second, before) in self.book_mut(&name).within(window).iter_mut().zip(before) {
-                if keeps_age && before.is_merged && before.done.is_some() {
-                    (second.done, second.done_for) = (before.done, before.done_for);
+                if keeps_age && before.done.is_some() {
+                    second.done = before.done;
+                    second.done_for = before.done_for.filter(|_| before.is_merged);
                 }
             }
         }
