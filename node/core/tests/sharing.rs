@@ -5,7 +5,8 @@ use belfry_core::{ScheduleKey, State};
 use crate::script::World;
 
 fn share_their_list(state: &State, names: [&str; 2]) -> bool {
-    let [one, other] = names.map(|name| state.schedule_named(&ScheduleKey::new("default", name)).unwrap());
+    let [one, other] =
+        names.map(|name| state.schedule_named(&ScheduleKey::new("default", name)).expect("it exists"));
     assert!(!one.undecided().is_empty());
     std::ptr::eq(one.undecided(), other.undecided())
 }

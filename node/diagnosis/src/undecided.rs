@@ -179,7 +179,7 @@ impl Undecided {
         all.push(steps::dismiss(
             &self.schedule,
             range,
-            &format!("Or give up only these periods{also}, and be asked again"),
+            format!("Or give up only these periods{also}, and be asked again"),
         ));
         all
     }
