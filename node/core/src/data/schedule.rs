@@ -220,7 +220,7 @@ impl Schedule {
 
     /// Keeps its rare data, or else its coverage, only once if `last` is equal, and then becomes `last`.
     ///
-    /// Without executors, a million schedules merge the same instants. Their lists would take a third of the memory.
+    /// Without executors, a million schedules merge the same instants, and would each keep the same list.
     pub(crate) fn share_rare(&mut self, last: &mut Option<Arc<Rare>>) {
         if self.rare == *last {
             return self.rare.clone_from(last);
