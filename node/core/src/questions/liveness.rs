@@ -278,6 +278,8 @@ fn first_not_done(
         schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW));
     let periods = state.periods(schedule.id);
     let spans = periods.ending_in(Window::new(after, Window::ALL.end));
+    // A group has no success of its own. The runs of its items overtake the instants at which it had none.
+    let spans = spans.filter(|span| !periods.is_overtaken(span));
     let spans = spans.filter(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown);
     let ended = spans.flat_map(|span| span.periods()).take(2).map(|period| {
         let row = state.run_at(schedule.id, period.end, Series::Timing);
