@@ -8,7 +8,7 @@
 //!
 //! Upholds UNDECIDED-1.
 
-use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign, cut_out};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
@@ -146,7 +146,14 @@ impl Step<'_> {
     /// Gives their own periods back to the instants that were merged into an unsuccessful or restored run, as MERGED-1 books them.
     fn split_owed(&mut self, id: ScheduleId) {
         let periods = self.state.periods_alone(id);
-        for (listed, kind) in self.state.listed(id, &periods, |now| now.kind.is_owed()) {
+        // A restore has hidden the UNKNOWN runs. The success of one would still book its merged periods as done.
+        let mut settled = vec![Window::ALL];
+        self.state.unknown_runs(id).for_each(|run| cut_out(&mut settled, run.window()));
+        let owed = self.state.listed(id, &periods, |now| now.kind.is_owed());
+        let owed = owed.into_iter().flat_map(|(listed, kind)| {
+            settled.iter().flat_map(move |window| listed.cut(*window)).map(move |part| (part, kind))
+        });
+        for (listed, kind) in owed {
             let mut rest = Some(listed).filter(|it| it.kind.has_periods());
             while let Some(left) = rest
                 && let Some((whole, _)) = periods.period_at(left.first)
