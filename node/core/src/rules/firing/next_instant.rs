@@ -43,8 +43,11 @@ impl Step<'_> {
             // 20 July as one for the 15th. It has missed 15 July, but not 15 June.
             // An item whose group goes on, and has not fired since, has missed nothing. Its new timing counts from now.
             let group = &self.state.slots[&self.state.declared(id)].schedule;
-            let after =
-                if group.is_retired() || group.handed_until > retired_at { retired_at } else { self.now };
+            let after = match group.retired_at() {
+                Some(of_group) => of_group.min(retired_at),
+                None if group.handed_until > retired_at => retired_at,
+                None => self.now,
+            };
             let schedule = &mut self.state.slot_mut(id).schedule;
             schedule.watermark = schedule.watermark.max(after);
             return;

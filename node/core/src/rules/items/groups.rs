@@ -317,6 +317,10 @@ impl Step<'_> {
         if let Some(end) = departed_at {
             // EACH-8.
             self.state.start_first_window(id, end);
+            if is_retired && !self.state.is_before_11() {
+                // It catches up with its group (OWNER-3).
+                self.state.set_watermark(id, watermark);
+            }
             if doubles_next {
                 self.mark_next_as_second(id);
             }
