@@ -172,9 +172,12 @@ impl State {
         let item = &self.slots[&id].schedule;
         let has_passed_instants =
             item.definition.timing_upstream().is_some() && item.watermark > item.handed_until;
-        // A schedule with a timing of its own can be put behind a retired one, and then goes on without it.
+        // A schedule with other instants can be put behind a retired one, and then goes on without it.
+        let has_other_instants = |it: &&Schedule| {
+            it.definition.timing_upstream().is_none() || (!it.follows(item) && !self.is_before_11())
+        };
         let was_passed = || {
-            let mut others = self.dependents(id).filter(|it| it.definition.timing_upstream().is_none());
+            let mut others = self.dependents(id).filter(has_other_instants);
             !self.overlooks_hidden_instants() && others.any(|it| it.handed_until >= nominal_at)
         };
         // After an edit of the timing, it does not catch up with the instants that its group has passed on meanwhile.
