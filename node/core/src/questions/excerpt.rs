@@ -429,6 +429,7 @@ impl<'a> Choice<'a> {
             let is_paused = schedule.pause.is_some();
             let first = coverage.stretches.iter().find(|stretch| widens || is_paused || stretch.is_latest);
             moments.extend(first.map(|stretch| stretch.start));
+            moments.extend(coverage.undecided.first().filter(|_| self.will_owe_each).map(|it| it.start));
         }
         moments.into_iter().min().unwrap_or(now)
     }

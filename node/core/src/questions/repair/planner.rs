@@ -593,10 +593,13 @@ impl Look<'_> {
 
     fn add_stale(&self, entry: &mut Entry) {
         let marked = self.schedule.stale_windows().iter().copied().filter(|window| self.concerns(*window));
+        let marked: Vec<_> = marked.collect();
         let overtaken =
             self.reruns.iter().flat_map(|rerun| self.state.overtaken_by_rerun(self.schedule, *rerun));
+        // A new mark inside an older one would divide it, and the rest of that would get no run.
+        let overtaken = overtaken.filter(|window| marked.iter().all(|it| it.within(*window) != *window));
         let done = |window| self.periods.parts(window, |kind| kind == PeriodKind::Done);
-        let mut stale: BTreeSet<_> = marked.chain(overtaken).flat_map(done).collect();
+        let mut stale: BTreeSet<_> = marked.iter().copied().chain(overtaken).flat_map(done).collect();
         let has_failed = |run: &&Run| self.request.verdicts.get(&run.id) == Some(&Resolution::Failed);
         let broken =
             self.state.unknown_runs(self.schedule.id).filter(|run| run.redoes_work()).filter(has_failed);
