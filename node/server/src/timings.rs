@@ -318,6 +318,14 @@ impl Timings {
 
 /// Reads the occurrences of a schedule that have passed, for its timing or for a new one.
 pub fn occurrences(schedule: &Schedule, timing: &Timing) -> Occurrences {
+    let stored = stored_occurrences(schedule, timing);
+    // SLIP-5: an occurrence that an edit has left out stays so, wherever a holiday moves it. Another timing may use its day.
+    let leaves_out = schedule.rare().second_instant.is_some() && *timing == schedule.definition.timing;
+    if leaves_out { stored.all_done() } else { stored }
+}
+
+/// The [`occurrences`] without the one that an edit has left out.
+pub fn stored_occurrences(schedule: &Schedule, timing: &Timing) -> Occurrences {
     Occurrences::decode(schedule.unmoved_rows(timing).as_ref().unwrap_or(&schedule.rare().occurrences))
 }
 

@@ -136,6 +136,12 @@ impl Occurrences {
         Ok(())
     }
 
+    /// Counts all occurrences that have passed as done with, also those without a row.
+    #[must_use]
+    pub fn all_done(&self) -> Occurrences {
+        Occurrences(self.0.iter().map(|point| Point { has_row: true, ..*point }).collect())
+    }
+
     /// Forgets the days before `instant`. A timing that does not move has no use for them.
     pub fn forget_before(&mut self, instant: i64) {
         // No zone is a whole day behind UTC.

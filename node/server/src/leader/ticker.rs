@@ -25,7 +25,7 @@ use self::searches::{Handover, Search};
 use super::right_of_way::HeldInstants;
 use super::{Shared, Watchdog, pace};
 use crate::names;
-use crate::timings::{Calendars, CompiledTiming, TimingFault, Timings, occurrences, spread_for};
+use crate::timings::{Calendars, CompiledTiming, TimingFault, Timings, spread_for, stored_occurrences};
 use belfry_timing::{Budget, Occurrences, Spent};
 
 /// Instants of one schedule in one batch while it catches up. The limit keeps a long
@@ -94,6 +94,8 @@ struct OutdatedSchedule {
     calendars: Calendars,
     watermark: UnixMillis,
     occurrences: Occurrences,
+    /// An edit has left out the instant at the watermark (SLIP-5).
+    leaves_out: bool,
     cause: OutdatedBy,
     /// The revision of the calendars that its next instant was computed with.
     timed_with: Revision,
@@ -128,6 +130,8 @@ impl OutdatedSchedule {
             && occurrences.has_overdue(timing, after.0, budget)?
         {
             Some(after.0.max(watermark + 1))
+        } else if self.leaves_out {
+            occurrences.all_done().next(timing, after.0, budget)?
         } else {
             // An occurrence that had passed without a row may be ahead again.
             occurrences.note(timing, after.0, false, budget)?;
@@ -324,7 +328,7 @@ fn collect_outdated(
                     true => OutdatedBy::Timing,
                     false => OutdatedBy::Calendar,
                 };
-                let occurrences = occurrences(schedule, &definition.timing);
+                let occurrences = stored_occurrences(schedule, &definition.timing);
                 outdated.push(OutdatedSchedule {
                     id,
                     generation,
@@ -332,6 +336,7 @@ fn collect_outdated(
                     calendars,
                     watermark,
                     occurrences,
+                    leaves_out: schedule.rare().second_instant.is_some(),
                     cause,
                     timed_with: schedule.timed_with,
                 });

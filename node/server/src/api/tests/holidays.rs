@@ -199,6 +199,21 @@ async fn a_holiday_that_comes_back_loses_no_payday() {
 }
 
 #[belfry_limit::test(paused)]
+async fn slip_5_no_holiday_brings_back_the_payday_that_an_edit_has_left_out() {
+    let office = Office::open(&[]).await;
+    office.put(paying("days=21 times=09:00", pb::OnHoliday::Next)).await;
+    office.go_to("01-21T12:00").await;
+    assert!(office.notes(paying("days=26 times=09:00", pb::OnHoliday::Next)).await.contains("leaves out"));
+    for days in [&["01-26"][..], &["01-26", "01-27"], &["01-26", "02-26"]] {
+        let notes = office.holidays(days).await;
+        assert!(!notes.contains("twice"), "{notes}");
+    }
+    office.go_to("03-02T12:00").await;
+    assert_eq!(office.rows("pay").await, ["01-21T09:00", "03-01T09:00"]);
+    office.0.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_timing_that_moves_no_more_repeats_no_occurrence() {
     let rule = "days=21,22 times=09:00,18:00";
     let office = Office::open(&["01-22"]).await;
