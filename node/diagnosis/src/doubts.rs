@@ -68,9 +68,11 @@ pub(crate) fn warning(state: &State, schedule: &Schedule) -> String {
     };
     let all = downstream::of(state, [schedule.id]);
     let others = items::listed(all.into_iter().filter(has_doubts).map(|it| it.key.name.as_str()));
-    if others.is_empty() {
-        return others;
-    }
+    if others.is_empty() { others } else { warning_of(&others) }
+}
+
+/// The [`warning`] about some schedules.
+pub(crate) fn warning_of(others: &str) -> String {
     format!(" A rerun can also run work of {others} that may be done, so check and record that first.")
 }
 

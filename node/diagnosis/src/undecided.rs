@@ -10,7 +10,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use pb::step::Action;
 
-use crate::doubts::DoubtedWork;
+use crate::doubts::{DoubtedWork, warning_of};
 use crate::items::listed;
 use crate::names::{self, short};
 use crate::steps;
@@ -97,7 +97,11 @@ impl Undecided {
             *sum.counts.entry(fate).or_default() += u64::from(periods.count);
             if fate == Fate::Doubted && sum.of_doubt.is_none() {
                 let doubted = DoubtedWork::between(state, schedule, periods.first, periods.end);
-                sum.of_doubt = doubted.first().map(|work| work.steps(schedule, ""));
+                // The names would cost each of 10 000 items a walk through all items downstream.
+                let has_dependents = state.dependents(state.declared(schedule.id)).next().is_some();
+                let others =
+                    if has_dependents { warning_of("the schedules downstream") } else { String::new() };
+                sum.of_doubt = doubted.first().map(|work| work.steps(schedule, &others));
             }
             sum.missed += u64::from(if kind == PeriodKind::Missed { periods.count } else { 0 });
             if kind == PeriodKind::Paused && sum.followers.is_empty() {
@@ -162,8 +166,10 @@ impl Undecided {
             all.push(steps::advice(format!("Or run only those that were left unfinished{sharing}"), command));
         }
         if let Some([record, run]) = &self.of_doubt {
-            let checked = "Or check the work in doubt. If it was done, record that";
-            all.push(steps::advice(checked, record.command.clone()));
+            all.push(steps::advice(
+                format!("Or settle only the work in doubt. {}", record.text),
+                record.command.clone(),
+            ));
             all.push(steps::advice("Or, if it was not done, run it again", run.command.clone()));
         }
         if has(Fate::Restored) {

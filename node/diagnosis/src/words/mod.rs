@@ -75,7 +75,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::Blackout => "a freeze calendar covered its instant or held its start",
         Reason::Misfire => "it was missed, and its misfire policy does not make up for it",
         Reason::BufferFull => "the buffer of waiting runs was full",
-        Reason::CancelRequested => "a user cancelled it",
+        Reason::CancelRequested => "it was cancelled",
         Reason::Replaced => "a newer instant, a repair or a trigger took its place",
         Reason::RetryBackoff => "the previous attempt failed, and this one waited for its back-off",
         Reason::MaxRuns => "the schedule had reached its limit of runs (max_runs)",
