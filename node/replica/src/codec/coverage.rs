@@ -103,3 +103,38 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
         false => Err(CodecError::Missing { message: "Coverage", field: "stretches in order" }),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use belfry_core::coverage::PeriodKind;
+
+    use super::*;
+
+    #[test]
+    fn each_list_of_a_coverage_survives_its_encoding() {
+        let window = |start| Window::new(UnixMillis(start), UnixMillis(start + 10));
+        let periods = |start| {
+            let Window { start, end } = window(start);
+            let (kind, booked_at) = (PeriodKind::Missed, UnixMillis::default());
+            vec![Stretch { start, first: end, end, count: 1, kind, is_latest: false, booked_at }]
+        };
+        let doubt = |start| {
+            [(window(start), Doubt { key: None, is_open: true, sign: WorkSign::Merged(UnixMillis(5)) })]
+                .into()
+        };
+        let coverage = Coverage {
+            stretches: periods(100),
+            own_starts: [(RunId(1), UnixMillis(2))].into(),
+            awaited: [((RunId(3), ScheduleId(4)), UnixMillis(5))].into(),
+            stale: vec![window(200)],
+            stale_attempts: [(RunId(6), FencingToken(7))].into(),
+            doubts: doubt(300),
+            doubled: [UnixMillis(8)].into(),
+            restored: periods(400),
+            undecided: periods(500),
+            agreed: doubt(600),
+            stale_if_done: vec![window(700)],
+        };
+        assert_eq!(*decode(encode(&coverage)).unwrap(), coverage);
+    }
+}
