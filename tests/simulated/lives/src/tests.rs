@@ -143,6 +143,36 @@ fn a_life_that_triggers_a_removed_item_with_work_in_doubt() {
     check_drawn(draw::ordinary_acts, 25_091_661..25_091_662);
 }
 
+#[test]
+fn lives_whose_empty_roster_gets_a_host_at_last() {
+    check_both(&[45_028_726, 47_006_313]);
+}
+
+#[test]
+fn a_life_that_says_each_while_a_restore_hides_an_unknown_shared_run() {
+    check_both(&[50_044_615]);
+}
+
+#[test]
+fn a_life_whose_item_returns_to_a_retired_list() {
+    check_both(&[39_035_711]);
+}
+
+#[test]
+fn lives_whose_late_input_comes_from_a_trigger_or_a_returned_schedule() {
+    check_both(&[39_002_683, 37_027_023]);
+}
+
+#[test]
+fn a_life_whose_forecast_reads_the_rows_of_undecided_periods() {
+    check_both(&[50_027_038]);
+}
+
+#[test]
+fn a_life_whose_stale_plan_has_a_window_inside_another() {
+    check_both(&[48_017_394]);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);

@@ -8,7 +8,7 @@ use belfry_proto::v1 as pb;
 use super::ordinary::Ordinary;
 use super::{Life, key, seconds};
 use crate::witness::effects::{instants_in, is_moved};
-use crate::witness::{Checked, first_name};
+use crate::witness::{Checked, first_name, seconds_of};
 
 impl Life {
     /// If a line is a repair, reads its plan and follows its steps for work that may be done.
@@ -43,7 +43,9 @@ impl Life {
                     all.into_iter().try_for_each(|id| self.record_restored_work(id))?;
                 }
             }
-            if step.action() == pb::step::Action::RecordDone {
+            if step.text.contains("cannot tell") {
+                self.check_possibly_done(&step)?;
+            } else if step.action() == pb::step::Action::RecordDone {
                 is_settled &= self.record_done_work(id, range_of(&step))?;
             } else if step.command.contains(" --possibly-done ")
                 && is_settled
@@ -105,7 +107,7 @@ impl Life {
         let named = step.command.split(' ').find_map(|word| word.strip_prefix("default/")).map(key);
         let is_restored = step.command.contains(" --restored ");
         let range = if is_restored { Window::ALL } else { range_of(step) };
-        let (mut lines, mut checked) = (Vec::new(), Vec::new());
+        let (mut lines, mut checked, mut untold) = (Vec::new(), Vec::new(), Vec::new());
         for schedule in self.schedules().filter(|it| named.as_ref().is_none_or(|key| it.key.is_within(key))) {
             let name = &schedule.key.name;
             let parts = self
@@ -121,6 +123,7 @@ impl Life {
                     if self.ordinary.as_ref().is_none_or(is_needless) || (is_left && self.is_done(name, part))
                     {
                         lines.push(format!("dismiss {name} {}", within(part)));
+                        untold.push((first_name(name), seconds_of(part)));
                     } else if is_left {
                         lines.push(format!("backfill {name} {} mode=reprocess", within(part)));
                     }
@@ -136,6 +139,7 @@ impl Life {
         }
         // A repair takes the schedules downstream along, so the records come first.
         lines.sort_by_key(|line| !line.ends_with("mode=done"));
+        untold.into_iter().for_each(|(name, seconds)| self.witness.cannot_tell(&name, seconds));
         checked.iter().for_each(|(name, period)| self.permit_whole(name, *period));
         lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line).map(drop)))
     }

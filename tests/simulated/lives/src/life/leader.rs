@@ -33,7 +33,7 @@ impl Life {
             self.fire(at, id);
             // The witness gives an instant to a whole chain at once.
             self.finish_chores();
-            self.note_instant(at);
+            self.note_instant(id, at);
         }
         let now = self.clock();
         for (_, id) in self.state().pause_ends().take_while(|(at, _)| *at <= now).collect::<Vec<_>>() {

@@ -139,12 +139,10 @@ impl Life {
                     let has_own_pause =
                         pause.as_ref().is_some_and(|it| it.covers(UnixMillis(at as i64 * 1000)));
                     self.effects().instant(&name, at, is_paused || (item.is_some() && has_own_pause));
-                    self.effects().leave_out(&name, at);
+                    self.effects().leave_out(&name, at, has_own_pause);
                 }
             }
         }
-        // The pause that has skipped those instants may be over.
-        self.note_ended_pauses();
         Ok(())
     }
 

@@ -229,7 +229,12 @@ impl Life {
                 self.check_possibly_done(step)?;
             } else if let Some(line) = self.typed(step) {
                 self.answer_plan(&line)?;
-                self.obey(&line)?;
+                // This step gives up a run that cannot begin.
+                if step.text.contains("values do not fit") {
+                    self.say(&line)?
+                } else {
+                    self.obey(&line)?
+                };
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::repair::{Mode, Plan, Planner, Request};
 use belfry_core::run::{Ending, Resolution};
-use belfry_core::{Action, FencingToken, Run, RunId};
+use belfry_core::{Action, FencingToken, Run, RunId, ScheduleId};
 use belfry_diagnosis::names;
 
 use super::Life;
@@ -73,12 +73,13 @@ impl Life {
     }
 
     /// Notes the instant of a timing for its schedule or item, and for all that follow it.
-    pub(super) fn note_instant(&mut self, at: u64) {
+    pub(super) fn note_instant(&mut self, head: ScheduleId, at: u64) {
         if !at.is_multiple_of(PERIOD) {
             return;
         }
         let has_it = |it: &&belfry_core::Schedule| {
-            !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
+            let is_timed = self.state().timed_by(it).id == head;
+            is_timed && !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
         };
         let all = self.schedules().filter(has_it).map(|it| {
             let pause = it.pause.as_ref().filter(|pause| pause.covers(it.watermark));

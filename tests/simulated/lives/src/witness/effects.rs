@@ -151,9 +151,11 @@ impl Effects {
         self.periods.iter_mut().filter(|((own, _), _)| own == name).for_each(|(_, it)| it.is_paused = false);
     }
 
-    /// Notes that an instant has got its row only when an edit was undone.
-    pub(crate) fn leave_out(&mut self, name: &str, at: u64) {
-        self.period(name, at).is_left_out = true;
+    /// Notes that an instant has got its row only when an edit was undone. The pause that has skipped it may be over.
+    pub(crate) fn leave_out(&mut self, name: &str, at: u64, is_in_present_pause: bool) {
+        let period = self.period(name, at);
+        period.is_left_out = true;
+        period.is_paused &= is_in_present_pause;
     }
 
     /// Notes whether a whole list was paused at an instant. That excuses the items that it lacks, too.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use belfry_core::chain::{Link, When};
-use belfry_core::definition::WindowPolicy;
+use belfry_core::definition::{Owes, WindowPolicy};
 use belfry_core::run::{Series, Trigger};
 
 use super::{Checked, Offer, Witness, breach, is_within, second, seconds_of};
@@ -23,6 +23,8 @@ pub(super) struct ByHand {
     /// The links that a person has run by name, with or without their input. A repair may finish that.
     forced_links: BTreeSet<String>,
     is_rehearsal: bool,
+    /// A person has said `--extra`. Such a run stands for a period only under `--owes latest`.
+    is_extra: bool,
     /// The schedules that got a run.
     members: BTreeSet<String>,
     succeeded: BTreeSet<String>,
@@ -93,7 +95,10 @@ impl Witness {
             // Newer work that covers the end of the window is enough for a lenient link, and before the first instant.
             let takes_newer = !is_strict || book.at(input.end - 1).due_at.is_none();
             let newer = book.at(window.end - 1);
-            let has_result = newer.done.is_some() || (link.when == When::Ended && newer.failed.is_some());
+            // A row from a former upstream schedule may end in a period that was skipped, which has ended, too.
+            let is_skipped = self.is_relinked(&offer.name) && newer.due_at.is_some();
+            let has_result =
+                newer.done.is_some() || (link.when == When::Ended && (newer.failed.is_some() || is_skipped));
             let is_superseded = takes_newer && input.end < window.end && has_result;
             // The first window may reach back before the creation, but its instant has not come for this run.
             let is_first = input.end - 1 == created_at && second(other.offer.run.nominal_at) >= window.end;
@@ -203,10 +208,15 @@ impl Witness {
             // The instant of an empty list is in no book.
             let upstream = self.declared(&link.schedule);
             let has_next = has_next || (upstream.is_owned && upstream.newest(u64::MAX) >= at);
-            // The newest upstream window may be that of a trigger which a person has cancelled.
-            let is_given_up = self.books_of(&link.schedule).any(|(_, book)| {
-                let newest = book.borders.range(period.clone()).next_back();
-                newest.is_some_and(|end| book.at(*end).is_waived && is_excused(period.start..end + 1))
+            // The newest upstream window may be that of a trigger, which a person has cancelled or whose rerun a link has refused.
+            let is_given_up = self.books_of(&link.schedule).any(|(other, book)| {
+                book.borders.range(..period.end).next_back().is_some_and(|end| {
+                    let is_refused = book.at(*end).due_at.is_none()
+                        && book.at(*end).planned_by.is_some()
+                        && self.is_needless(other, book.period_at(*end));
+                    (is_refused || (book.at(*end).is_waived && period.contains(end)))
+                        && is_excused(period.start.min(*end)..end + 1)
+                })
             });
             link.when == When::Failed
                 || is_given_up
@@ -300,7 +310,12 @@ impl Witness {
         Ok(())
     }
 
-    pub(super) fn trigger_chain(&mut self, head: &str, is_rehearsal: bool, made: &[Offer]) {
+    pub(super) fn trigger_chain(
+        &mut self,
+        head: &str,
+        (is_rehearsal, is_extra): (bool, bool),
+        made: &[Offer],
+    ) {
         let Some(first) = made.first().filter(|first| first.run.trigger == Trigger::Manual) else { return };
         let members = made.iter().map(|offer| offer.name.clone()).collect();
         self.by_hand.insert(
@@ -311,6 +326,7 @@ impl Witness {
                 triggered: self.events,
                 has_forced: false,
                 is_rehearsal,
+                is_extra,
                 members,
                 succeeded: BTreeSet::new(),
                 head_succeeded: None,
@@ -328,6 +344,7 @@ impl Witness {
             && (offer.run.trigger == Trigger::Manual
                 || offer.run.window().is_empty()
                 || (offer.run.rare.repeats.as_ref().is_some_and(|it| it.series != Series::Timing)
+                    && offer.run.keys().period != Series::Timing
                     && chain.head == offer.name))
         {
             chain.succeeded.insert(offer.name.clone());
@@ -354,6 +371,7 @@ impl Witness {
         }
         let has_released = |chain: &ByHand| {
             chain.head == *schedule
+                && !(chain.is_extra && self.declared(name).definition.liveness.owes != Owes::Latest)
                 && chain.head_succeeded.is_some_and(|(at, before)| {
                     input.failed.is_some_and(|failed| before < failed && failed < at)
                         && at == self.books[schedule].succeeded

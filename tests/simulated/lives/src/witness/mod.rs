@@ -134,6 +134,8 @@ struct Book {
 struct Second {
     /// A rerun has failed since it was done.
     is_broken: bool,
+    /// A link has refused the repair of that rerun.
+    is_refused: bool,
     /// The instant that has made its work due.
     due_at: Option<u64>,
     /// The event of that instant.
@@ -214,7 +216,7 @@ impl Witness {
         let downstream =
             self.schedules.iter().filter(|(_, it)| it.definition.timing_upstream() == Some(name));
         for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.excuse_retired(&name, former + 1..at + 1);
+            self.miss_period(&name, former + 1..at + 1);
             self.instant(&name, at, is_frozen);
         }
     }
@@ -331,14 +333,14 @@ impl Witness {
             || (book.was_removed && has_inner_instant);
         let is_merged = offer.run.merged_count > 0
             || (has_several
-                && (offer.run.trigger == Trigger::Repeat || (has_one_state && offer.run.is_remedy())));
+                && (offer.run.trigger == Trigger::Repeat || (has_one_state && !offer.may_be_widened())));
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
                 second.done = Some((*begun, event));
                 // A verdict comes long after the work.
                 second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
-                second.is_broken = false;
+                (second.is_broken, second.is_refused) = (false, false);
                 second.is_merged = is_merged && (owes_each || has_one_state);
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
@@ -385,7 +387,8 @@ impl Witness {
     pub(crate) fn close(&self, dawn: u64) -> Checked {
         for (name, book) in &self.books {
             let is_left = |at: &u64| {
-                book.at(*at).is_broken && !book.at(*at).is_waived && !self.refuses_rerun(name, *at)
+                let second = book.at(*at);
+                second.is_broken && !(second.is_waived || second.is_refused || self.refuses_rerun(name, *at))
             };
             if book.since.is_some()
                 && let Some(at) = (0..=dawn).find(is_left)
@@ -508,7 +511,7 @@ pub(crate) fn second(at: UnixMillis) -> u64 {
     at.0.max(0) as u64 / 1000
 }
 
-fn seconds_of(window: Window) -> Range<u64> {
+pub(crate) fn seconds_of(window: Window) -> Range<u64> {
     second(window.start) + 1..second(window.end) + 1
 }
 

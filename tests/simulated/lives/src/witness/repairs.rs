@@ -33,6 +33,9 @@ impl Witness {
                 // The record has the window of the run that it replaces, which may lie over UNKNOWN time.
                 if former.may_be_widened() || former.backfill == Some(BackfillMode::Reprocess) {
                     self.widened.extend(successors.map(|it| it.run.id));
+                } else if self.forced.contains(&former.run.id) {
+                    // The person does the repeat by hand that they have asked for.
+                    self.forced.extend(successors.map(|it| it.run.id));
                 }
             } else if self.forced.contains(&former.run.id)
                 || former.backfill.is_some()
@@ -60,7 +63,10 @@ impl Witness {
         }
         if mode == Mode::Stale {
             for window in &target.windows.stale {
-                book.within(seconds_of(*window)).iter_mut().for_each(|second| second.may_refresh = true);
+                let seconds = seconds_of(*window);
+                self.book_mut(name).within(seconds.clone()).iter_mut().for_each(|it| it.may_refresh = true);
+                let is_refused = self.refuses_rerun(name, seconds.end - 1);
+                self.book_mut(name).within(seconds).iter_mut().for_each(|it| it.is_refused = is_refused);
             }
         }
     }

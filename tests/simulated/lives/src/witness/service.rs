@@ -64,6 +64,8 @@ impl Witness {
             let others =
                 self.schedules.iter().filter(|(_, own)| follows(own)).map(|(other, _)| other.clone());
             others.collect::<Vec<_>>().iter().for_each(|other| self.keep_excuses(other));
+            // The cluster cannot tell that time from the time of items that are long gone.
+            self.cannot_tell(name, 0..self.declared(name).newest(u64::MAX) + 1);
         }
         let last = self.declared(name).newest(u64::MAX);
         let items: Vec<_> = self.books.extract_if(.., |own, _| own != name && is_within(own, name)).collect();
@@ -89,21 +91,21 @@ impl Witness {
         book.behind_since.get_or_insert(last);
     }
 
-    /// Lets a pause or an empty list excuse an upstream period that a retired schedule or item misses (OWNER-10). No instant tells its book of that.
-    pub(super) fn excuse_retired(&mut self, name: &str, period: Range<u64>) {
+    /// Notes an upstream period that a retired schedule or item misses (OWNER-10). A pause or an empty list excuses it.
+    pub(super) fn miss_period(&mut self, name: &str, period: Range<u64>) {
         let is_retired = self.declared(name).retired_at.is_some();
         let is_empty = self.declared(name).definition.each.as_ref().is_some_and(|it| it.items.is_empty());
         for book in self.books_mut(name).filter(|it| is_retired || it.is_retired) {
             if book.is_held(period.end - 1) || (is_empty && book.since.is_none()) {
                 book.within(period.clone()).iter_mut().for_each(|second| second.is_waived = true);
-                book.borders.insert(period.end - 1);
             }
+            book.borders.insert(period.end - 1);
         }
         if is_retired {
             let downstream =
                 self.schedules.iter().filter(|(_, it)| it.definition.timing_upstream() == Some(name));
             for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-                self.excuse_retired(&name, period.clone());
+                self.miss_period(&name, period.clone());
             }
         }
     }

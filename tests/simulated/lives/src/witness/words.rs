@@ -1,5 +1,7 @@
 //! The words of people: the commands and settings that excuse work, or ask for it a second time.
 
+use std::ops::Range;
+
 use belfry_core::backfill::{BackfillMode, BackfillRequest};
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
@@ -74,8 +76,8 @@ impl Witness {
                 }
             }
             (Action::Downstream(action), _) => match &**action {
-                Action::TriggerSchedule { key, params, .. } => {
-                    self.trigger_chain(&first_name(&key.name), params.contains_key("mode"), made)
+                Action::TriggerSchedule { key, params, is_extra, .. } => {
+                    self.trigger_chain(&first_name(&key.name), (params.contains_key("mode"), *is_extra), made)
                 }
                 Action::CreateBackfill { key, request } => {
                     self.book_mut(&first_name(&key.name)).backfilled_until = second(request.until_at);
@@ -315,6 +317,11 @@ impl Witness {
     /// Excuses some time as a person's pause does.
     pub(crate) fn excuse(&mut self, name: &str, window: Window) {
         self.book_mut(name).within(seconds_of(window)).iter_mut().for_each(|second| second.is_paused = true);
+    }
+
+    /// Notes that the cluster takes some time for possibly done, which releases downstream runs.
+    pub(crate) fn cannot_tell(&mut self, name: &str, seconds: Range<u64>) {
+        self.book_mut(name).within(seconds).iter_mut().for_each(|second| second.is_partly_done = true);
     }
 
     fn permit_redo(&mut self, name: &str, until: u64) {
