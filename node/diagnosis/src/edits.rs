@@ -495,8 +495,12 @@ pub fn changed_items(state: &State, key: &ScheduleKey, definition: &Definition) 
 pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> Option<String> {
     definition.each.as_ref()?;
     let removed = state.item_changes(key, definition).removed;
+    let paused = state.open_pauses_above(state.schedule(*removed.first()?)?);
     // An owned item outlasts its removal even if it owes nothing.
-    let is_kept = |item: &&Schedule| state.outlasts_removal(item) && state.has_unfinished_periods(item.id);
+    let is_kept = |item: &&Schedule| {
+        state.outlasts_removal(item)
+            && (state.has_unfinished_periods(item.id) || state.was_skipped_in(item, &paused))
+    };
     let kept = removed.iter().filter_map(|id| state.schedule(*id)).filter(is_kept);
     let names = listed(kept.filter_map(Schedule::item));
     let has_downstream = state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some());

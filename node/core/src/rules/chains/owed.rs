@@ -8,7 +8,7 @@ use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
 use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::repair::{joined, touches};
+use crate::data::repair::joined;
 use crate::data::run::{Reason, Run};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::chores::READS_PER_ROW;
@@ -17,10 +17,6 @@ use crate::rules::{State, Step};
 
 /// Number of upstream coverages that one chore reads for excuses. Further periods become owed, and the guard skips their runs.
 const EXCUSES_READ_MAX: usize = 1024;
-
-/// Number of upstream items that each removed item asks for an open pause. A link skips a period only if all items were paused, so
-/// these stand for the rest.
-const PAUSES_READ_MAX: usize = 64;
 
 impl Step<'_> {
     /// Marks periods as owed that were skipped because of a schedule, when that schedule does the work of their time after all.
@@ -105,27 +101,19 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether links have skipped periods of a schedule for an upstream pause that a resume or an answer may still make owed.
-    pub(crate) fn follows_open_pause(&self, schedule: &Schedule) -> bool {
-        let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
-        let skipped = joined(stored.filter(|it| it.kind == PeriodKind::Upstream).map(Stretch::window));
-        if skipped.is_empty() || self.is_before_11() {
-            return false;
-        }
-        let is_open = |upstream: &Schedule| {
-            let undecided = upstream.undecided().iter().map(Stretch::window);
-            upstream.pause.iter().map(|it| it.own_time()).chain(undecided).any(|it| touches(&skipped, it))
-        };
-        let (mut seen, mut next) = (BTreeSet::new(), vec![schedule]);
+    /// The time of the upstream pauses of a schedule that a resume or an answer may still make owed.
+    pub fn open_pauses_above(&self, schedule: &Schedule) -> Vec<Window> {
+        let (mut seen, mut next, mut open) = (BTreeSet::new(), vec![schedule], Vec::new());
         while let Some(below) = next.pop() {
             for (upstream, _) in self.named_by(below).filter(|(it, _)| seen.insert(it.id)) {
-                if self.items_under(upstream).take(PAUSES_READ_MAX).chain([upstream]).any(is_open) {
-                    return true;
+                for it in self.with_items(upstream) {
+                    open.extend(it.pause.iter().map(|pause| pause.own_time()));
+                    open.extend(it.undecided().iter().map(Stretch::window));
                 }
                 next.push(upstream);
             }
         }
-        false
+        joined(open)
     }
 
     /// The time among some skipped periods of a schedule that no link excuses any more.

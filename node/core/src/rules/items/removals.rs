@@ -15,6 +15,7 @@ use crate::data::each::ITEMS_MAX;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
 use crate::data::params::Values;
+use crate::data::repair::touches;
 use crate::data::run::{Run, RunState, Trigger, Verdict};
 use crate::data::schedule::{BELFRY, Rare, Schedule};
 use crate::data::stored::BlockId;
@@ -94,9 +95,19 @@ impl Step<'_> {
         self.add_row(Run { window_start_at: window.start, ..due });
         self.state.enter_lane(run);
         self.cancel_because(run, WAS_REMOVED);
-        if !self.state.outlasts_instant(&self.state.slots[&id].schedule) {
+        if !self.state.outlasts_instant(&self.state.slots[&id].schedule) && !self.may_owe_skipped(id) {
             self.move_next(id, None);
             self.mark_deleted(id);
+        }
+    }
+
+    /// Reports whether a link has skipped periods of an item for a pause that may still make them owed.
+    fn may_owe_skipped(&mut self, id: ScheduleId) -> bool {
+        let (state, item) = (&*self.state, &self.state.slots[&id].schedule);
+        state.was_skipped_in(item, &[Window::ALL]) && {
+            let open =
+                self.open_pauses.entry(state.declared(id)).or_insert_with(|| state.open_pauses_above(item));
+            state.was_skipped_in(item, open) || state.check_owed_time_arrived(id).is_err()
         }
     }
 
@@ -146,8 +157,6 @@ impl Step<'_> {
 
 impl State {
     /// Reports whether an item is kept if it is removed now (EACH-7).
-    ///
-    /// Without `Owes::Each` a host is not: it alone could do its work, and its next run after a return does.
     pub fn outlasts_removal(&self, item: &Schedule) -> bool {
         if !self.has(Feature::KeptItems) {
             return false;
@@ -155,8 +164,16 @@ impl State {
         if self.retires_on_removal(item) || self.may_make_up_pause(item) {
             return true;
         }
-        let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
-        may_stay && self.has_unfinished_periods(item.id)
+        (may_stay(item) && self.has_unfinished_periods(item.id)) || self.was_skipped_in(item, &[Window::ALL])
+    }
+
+    /// Reports whether links have skipped some time in ascending windows, which an item would stay to owe after its removal.
+    pub fn was_skipped_in(&self, item: &Schedule, windows: &[Window]) -> bool {
+        let mut stored = item.coverage().into_iter().flat_map(|it| &it.stretches);
+        may_stay(item)
+            && item.definition.keeps_owing()
+            && !self.is_before_11()
+            && stored.any(|it| it.kind == PeriodKind::Upstream && touches(windows, it.window()))
     }
 
     /// Reports whether a removed item is kept beyond an instant (EACH-7).
@@ -182,7 +199,7 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, undecided, in a pause above it, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, in the pause of its group, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
@@ -195,12 +212,9 @@ impl State {
             || runs.any(|run| !run.window().is_empty())
     }
 
-    /// Reports whether an item has periods in the pause of its group, or in one upstream. A person who pauses and removes one item gives
-    /// its periods up.
+    /// Reports whether an item has periods in the pause of its group. A person who pauses and removes one item gives its periods up.
     fn waits_for_resume(&self, id: ScheduleId) -> bool {
-        let item = &self.slots[&id].schedule;
-        (self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty())
-            || (item.definition.keeps_owing() && self.follows_open_pause(item))
+        self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty()
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.
@@ -210,4 +224,9 @@ impl State {
     ) -> impl Iterator<Item = &'a Schedule> + use<'a> {
         self.items_of(group).filter(|item| !item.is_removed())
     }
+}
+
+/// Without `Owes::Each` a host is not kept: it alone could do its work, and its next run after a return does.
+fn may_stay(item: &Schedule) -> bool {
+    !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each
 }

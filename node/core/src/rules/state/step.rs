@@ -10,6 +10,7 @@ use arcstr::ArcStr;
 use crate::data::change::{Change, Work};
 use crate::data::chores::Chore;
 use crate::data::command::{Changes, Effect, Rejection, ScheduleChange};
+use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::{LogPosition, Revision, ScheduleId, UnixMillis};
@@ -49,6 +50,8 @@ pub(crate) struct Step<'a> {
     pub(crate) are_links_checked: bool,
     /// The rare data of the schedule that has merged a row last, which the next one may [share](crate::Schedule::share_rare).
     pub(crate) last_merged: Option<Arc<Rare>>,
+    /// The [open pauses](State::open_pauses_above) above each group. All its removed items ask for them.
+    pub(crate) open_pauses: BTreeMap<ScheduleId, Vec<Window>>,
     /// The two definitions that were compared last. All items of a schedule have the same two, which may be large.
     compared: Option<([Arc<Definition>; 2], Edit)>,
 }
@@ -81,6 +84,7 @@ impl<'a> Step<'a> {
             left_out: None,
             are_links_checked: false,
             last_merged: None,
+            open_pauses: BTreeMap::new(),
             compared: None,
         }
     }
