@@ -143,8 +143,10 @@ impl Step<'_> {
                 if window.end != start {
                     return start;
                 }
+                // The time over which that row has widened keeps its periods (WINDOW-2).
+                let own = Window::new(self.state.own_start(&self.state.runs[&older]), window.end);
                 self.merge(older, id);
-                self.book(schedule, window, PeriodKind::Missed);
+                self.book(schedule, if self.state.is_before_11() { window } else { own }, PeriodKind::Missed);
                 start = window.start;
                 continue;
             }
