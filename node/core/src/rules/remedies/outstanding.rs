@@ -47,6 +47,9 @@ impl State {
             Owes::Each => left.map(|span| span.first).chain(open).min()?,
             // The periods since its removal are no work of an item (EACH-7).
             Owes::Unstated | Owes::Latest if schedule.is_removed() => {
+                let is_listed =
+                    |span: &Stretch| schedule.undecided().iter().any(|it| it.window().has(span.end));
+                let left = left.filter(|span| !periods.is_overtaken(span) || is_listed(span));
                 left.map(|span| span.end).chain(open).max()?
             }
             Owes::Unstated | Owes::Latest => {
