@@ -340,7 +340,9 @@ impl<'a> Choice<'a> {
         let state = self.state;
         let slot = &state.slots[&id];
         self.runs.extend(slot.lanes().active().chain(state.unknown_run_ids(id)));
-        for at in self.named.get(&id).into_iter().flatten() {
+        // The gate reads the run that a waiting one repeats.
+        let repeated = state.active_runs(id).filter(|run| run.is_forced()).map(|run| &run.nominal_at);
+        for at in self.named.get(&id).into_iter().flatten().chain(repeated) {
             self.runs.extend(state.row_index().range(id, (*at, Series::Timing)..=(*at, Series::LAST)));
         }
         self.objects.extend(state.backfills_of(id).map(|backfill| ObjectId(backfill.id.0)));

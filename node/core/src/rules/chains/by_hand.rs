@@ -69,9 +69,12 @@ impl Step<'_> {
     /// Lets a repeat wait for the runs of its chain that are upstream of it.
     fn await_upstream(&mut self, id: RunId) {
         let Run { schedule, nominal_at, .. } = self.state.runs[&id];
-        let named = self.state.named_by(&self.state.slots[&schedule].schedule).map(|(other, _)| other.id);
-        let taking_part = named.filter(|other| self.state.takes_part(*other, nominal_at));
-        let mut notes: Vec<_> = taking_part.map(|other| ((id, other), nominal_at)).collect();
+        let named = self.state.named_by(&self.state.slots[&schedule].schedule).map(|(other, _)| other);
+        let taking_part = named.filter(|other| {
+            self.state.takes_part(other.id, nominal_at)
+                || self.state.has_lost_part(other, &self.state.runs[&id])
+        });
+        let mut notes: Vec<_> = taking_part.map(|other| ((id, other.id), nominal_at)).collect();
         // `load` was skipped behind the failed trigger of 09:00, whose row is dropped since. It still has no input.
         if notes.is_empty() && self.state.has_lacked_input(schedule, nominal_at) {
             let first = self.state.named_by(&self.state.slots[&schedule].schedule).next();
@@ -289,6 +292,21 @@ impl State {
         };
         self.rows_in_chain(schedule, at).any(is_skipped)
             && self.rows_in_chain(schedule, at).all(|run| run.attempt.0 == 0)
+    }
+
+    /// Reports whether a schedule without a row in the chain of a run was skipped in it, because its own input is only being repeated.
+    fn has_lost_part(&self, schedule: &Schedule, run: &Run) -> bool {
+        let awaits_success = |(upstream, when): (&Schedule, When)| {
+            let part = self.part_in_chain(upstream.id, run.nominal_at);
+            when == When::Succeeded
+                && schedule.follows(upstream)
+                && part.is_some_and(|it| !self.has_ended(it.id))
+        };
+        // A rehearsal leaves out the schedules that lack its parameter.
+        !self.is_before_11()
+            && !run.has_own_values()
+            && schedule.created_at <= run.nominal_at
+            && self.named_by(schedule).any(awaits_success)
     }
 
     fn takes_part(&self, schedule: ScheduleId, at: UnixMillis) -> bool {
