@@ -44,6 +44,7 @@ impl Step<'_> {
             // An item whose group goes on, and has not fired since, has missed nothing. Its new timing counts from now.
             let group = &self.state.slots[&self.state.declared(id)].schedule;
             let after = match group.retired_at() {
+                Some(_) if self.state.is_before_11() => retired_at,
                 Some(of_group) => of_group.min(retired_at),
                 None if group.handed_until > retired_at => retired_at,
                 None => self.now,
