@@ -341,7 +341,7 @@ pub(crate) fn for_former_definition(state: &State, run: &Run) -> Option<Step> {
         let text = "The run waits for its former executors. If they are gone, check whether its work was done, then cancel it. Repeat it afterwards if the work is missing";
         cancel(&names::run_name(key, run), text)
     } else if run.values_under(&schedule.definition).is_none() {
-        let text = "The run waits for its former executors, and its values do not fit the current parameters. If they are gone, cancel it";
+        let text = "The run waits for its former executors, and its values do not fit the current parameters. If they are gone, cancel it, which gives its work up";
         cancel(&names::run_name(key, run), text)
     } else {
         let text =
