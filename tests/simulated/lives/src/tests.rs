@@ -164,8 +164,13 @@ fn lives_whose_late_input_comes_from_a_trigger_or_a_returned_schedule() {
 }
 
 #[test]
-fn a_life_whose_forecast_reads_the_rows_of_undecided_periods() {
-    check_both(&[50_027_038]);
+fn lives_whose_forecast_reads_the_rows_of_undecided_or_repeated_periods() {
+    check_both(&[50_027_038, 62_086_564]);
+}
+
+#[test]
+fn a_life_that_repeats_a_chain_whose_skipped_row_is_dropped() {
+    check_both(&[62_065_827]);
 }
 
 #[test]

@@ -107,7 +107,8 @@ impl Life {
         let named = step.command.split(' ').find_map(|word| word.strip_prefix("default/")).map(key);
         let is_restored = step.command.contains(" --restored ");
         let range = if is_restored { Window::ALL } else { range_of(step) };
-        let (mut lines, mut checked, mut untold) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut lines, mut checked) = (Vec::new(), Vec::new());
+        let (mut untold, mut confirmed) = (Vec::new(), Vec::new());
         for schedule in self.schedules().filter(|it| named.as_ref().is_none_or(|key| it.key.is_within(key))) {
             let name = &schedule.key.name;
             let parts = self
@@ -120,10 +121,13 @@ impl Life {
                     let is_needless = |it: &Ordinary| is_moved(part) || it.effects.is_given_up(name, part);
                     // A repair knows only the periods that were owed at the restore.
                     let is_left = schedule.coverage().is_none_or(|it| it.restored_in(part).next().is_none());
-                    if self.ordinary.as_ref().is_none_or(is_needless) || (is_left && self.is_done(name, part))
-                    {
+                    let is_there =
+                        is_left && self.ordinary.iter().any(|it| it.effects.is_all_done(name, part));
+                    if self.ordinary.as_ref().is_none_or(is_needless) || is_there {
                         lines.push(format!("dismiss {name} {}", within(part)));
                         untold.push((first_name(name), seconds_of(part)));
+                        let is_wanted = self.ordinary.iter().any(|it| !is_needless(it));
+                        confirmed.extend(is_wanted.then(|| (name.clone(), part)));
                     } else if is_left {
                         lines.push(format!("backfill {name} {} mode=reprocess", within(part)));
                     }
@@ -141,7 +145,9 @@ impl Life {
         lines.sort_by_key(|line| !line.ends_with("mode=done"));
         untold.into_iter().for_each(|(name, seconds)| self.witness.cannot_tell(&name, seconds));
         checked.iter().for_each(|(name, period)| self.permit_whole(name, *period));
-        lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line).map(drop)))
+        lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line).map(drop)))?;
+        confirmed.into_iter().for_each(|(name, part)| self.effects().confirm(&name, part));
+        Ok(())
     }
 
     pub(super) fn has_worked(&self, run: RunId) -> bool {

@@ -1,6 +1,7 @@
 //! The hasty acts and the disasters of ordinary lives: an edit and its undoing, a trigger for owed work, a stop, and a restore.
 
 use belfry_core::coverage::{PeriodKind, Window};
+use belfry_core::definition::Owes;
 use belfry_core::run::{RunState, Series};
 use belfry_core::{Feature, Run, UnixMillis};
 use belfry_diagnosis::now;
@@ -53,6 +54,7 @@ impl Life {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
             // A person who pauses and removes one item gives its periods up.
             if let Some(item) = item
+                && (!self.files[act.schedule].contains_key("owes-each") || level < Feature::Periods.level())
                 && self.named(act.schedule).is_some_and(|group| group.pause.is_none())
                 && self.named(&format!("{}@{item}", act.schedule)).is_none()
             {
@@ -64,12 +66,18 @@ impl Life {
 
     /// Gives up the failures of an item that a success has healed before the raise. They count as dismissed, and do not keep it.
     fn excuse_healed_failures(&mut self, name: &str) {
-        let Some(item) = self.named(name).map(|it| it.id) else { return };
-        if self.first_level < Feature::Periods.level() {
-            let shown =
-                self.state().periods_shown(item).parts(Window::ALL, |kind| kind == PeriodKind::Dismissed);
-            shown.into_iter().for_each(|window| self.effects().excuse(name, window));
-        }
+        let healed = self.ordinary.as_ref().and_then(|it| it.healed.get(name)).cloned();
+        healed.into_iter().flatten().for_each(|window| self.effects().excuse(name, window));
+    }
+
+    /// Notes those failures, right after the raise.
+    pub(super) fn note_healed_failures(&mut self) {
+        let healed = self.schedules().filter(|it| it.definition.liveness.owes != Owes::Each).map(|it| {
+            let shown = self.state().periods_shown(it.id);
+            (it.key.name.to_string(), shown.parts(Window::ALL, |kind| kind == PeriodKind::Dismissed))
+        });
+        let healed = healed.collect();
+        self.ordinary.as_mut().expect("the life has ordinary jobs").healed = healed;
     }
 
     /// Deletes a schedule, and gives up its work so far.
@@ -123,7 +131,7 @@ impl Life {
             return Ok(());
         }
         let Some(declared) = self.named(name) else { return Ok(()) };
-        let group = declared.key.name.clone();
+        let (group, group_pause) = (declared.key.name.clone(), declared.pause.clone());
         let is_wanted =
             |it: &&belfry_core::Schedule| !it.is_group() && item.is_none_or(|item| it.item() == Some(item));
         let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
@@ -136,10 +144,10 @@ impl Life {
                 if let Some(is_paused) =
                     item.map_or(Some(false), |_| self.effects().pause_of_group(&group, at))
                 {
-                    let has_own_pause =
-                        pause.as_ref().is_some_and(|it| it.covers(UnixMillis(at as i64 * 1000)));
+                    let [has_own_pause, is_group_paused] = [&pause, &group_pause]
+                        .map(|it| it.as_ref().is_some_and(|it| it.covers(UnixMillis(at as i64 * 1000))));
                     self.effects().instant(&name, at, is_paused || (item.is_some() && has_own_pause));
-                    self.effects().leave_out(&name, at, has_own_pause);
+                    self.effects().leave_out(&name, at, has_own_pause || is_group_paused);
                 }
             }
         }

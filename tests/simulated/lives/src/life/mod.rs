@@ -175,6 +175,8 @@ impl Life {
         }
         if self.first_level < self.last_level && self.ordinary.is_some() {
             self.forget_former_level();
+            self.raise(self.last_level);
+            self.note_healed_failures();
         }
         self.raise(self.last_level);
         self.check_state()

@@ -11,7 +11,7 @@ use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::repair::{Mode, Plan, Planner, Request};
 use belfry_core::run::{Ending, Resolution};
-use belfry_core::{Action, FencingToken, Run, RunId, ScheduleId};
+use belfry_core::{Action, FencingToken, Run, RunId, Schedule, ScheduleId};
 use belfry_diagnosis::names;
 
 use super::Life;
@@ -33,6 +33,8 @@ pub(super) struct Ordinary {
     stalled: Vec<Stalled>,
     /// The edits that have yet to be undone.
     pub(super) mistakes: BTreeMap<&'static str, Mistake>,
+    /// The failures of each schedule and item that a success had healed when the feature level rose.
+    pub(super) healed: BTreeMap<String, Vec<Window>>,
 }
 
 struct Stalled {
@@ -306,6 +308,10 @@ impl Life {
     pub(super) fn note_ended_pauses(&mut self) {
         let running = self.schedules().filter(|it| it.pause.is_none()).map(|it| it.key.name.clone());
         running.collect::<Vec<_>>().iter().for_each(|name| self.effects().end_pause(name));
+        let is_held =
+            |it: &&Schedule| it.pause.as_ref().is_some_and(|it| !it.is_by_person_at(self.clock().next()));
+        let held: Vec<_> = self.schedules().filter(is_held).map(|it| it.key.name.clone()).collect();
+        held.iter().for_each(|name| self.effects().end_holds_of_people(name));
     }
 
     fn hear_plan(&mut self, plan: &Plan) {

@@ -172,6 +172,12 @@ impl Effects {
         }
     }
 
+    /// Takes back the excuse of periods that a person has dismissed because they were done. The work downstream is still wanted.
+    pub(crate) fn confirm(&mut self, name: &str, window: Window) {
+        instants_in(window).for_each(|at| self.period(name, at).is_excused = false);
+        self.accept(name, window);
+    }
+
     /// Notes the end of a hold. Unless a person gives its periods up, their work is wanted.
     pub(crate) fn resume(&mut self, name: &str, is_wanted: bool) {
         let is_wanted = is_wanted && self.job_of(declared_name(name)) != Job::Current;
@@ -180,6 +186,12 @@ impl Effects {
         {
             period.is_excused = !is_wanted;
         }
+    }
+
+    /// Notes that only Belfry's own hold is left, so that the periods which a person has given up stay so.
+    pub(crate) fn end_holds_of_people(&mut self, name: &str) {
+        let own = self.periods.iter_mut().filter(|((own, _), _)| own == name);
+        own.for_each(|(_, it)| it.is_paused &= !it.is_excused);
     }
 
     /// Reports whether a person has excused an instant of a whole list. `None` if the list has not had that instant.
@@ -309,10 +321,17 @@ impl Effects {
 
     /// Reports whether all the work of a window is there.
     pub(crate) fn is_done(&self, name: &str, window: Window) -> bool {
-        let has_effect =
-            |at| self.periods.get(&(name.to_owned(), at)).is_some_and(|it| !it.effects.is_empty());
         let wanted = self.work_in(name, window);
-        !wanted.is_empty() && wanted.into_iter().all(has_effect)
+        !wanted.is_empty() && wanted.into_iter().all(|at| self.has_had_effect(name, at))
+    }
+
+    /// Reports whether each period of a window has had its effect, also for a job that reads only its nominal time.
+    pub(crate) fn is_all_done(&self, name: &str, window: Window) -> bool {
+        self.is_done(name, window) && instants_in(window).all(|at| self.has_had_effect(name, at))
+    }
+
+    fn has_had_effect(&self, name: &str, at: u64) -> bool {
+        self.periods.get(&(name.to_owned(), at)).is_some_and(|it| !it.effects.is_empty())
     }
 
     /// The periods that a job works on if it gets a window.

@@ -37,13 +37,13 @@ impl Witness {
         if offer.run.trigger == Trigger::Manual || offer.run.window().is_empty() {
             return self.check_by_hand(offer);
         }
-        if self.forced.contains(&offer.run.id)
-            || offer.run.is_hastened()
-            || self.judged_formerly.contains(&offer.run.id)
-        {
+        if self.forced.contains(&offer.run.id) || offer.run.is_hastened() {
             return Ok(());
         }
         self.check_released(offer)?;
+        if self.judged_formerly.contains(&offer.run.id) {
+            return Ok(());
+        }
         self.declared(&offer.name).definition.links().iter().try_for_each(|link| self.check_link(offer, link))
     }
 
@@ -96,7 +96,9 @@ impl Witness {
             let takes_newer = !is_strict || book.at(input.end - 1).due_at.is_none();
             let newer = book.at(window.end - 1);
             // A row from a former upstream schedule may end in a period that was skipped, which has ended, too.
-            let is_skipped = self.is_relinked(&offer.name) && newer.due_at.is_some();
+            let is_skipped = self.is_relinked(&offer.name)
+                && newer.due_at.is_some()
+                && !seconds_of(other.offer.run.window()).contains(&(window.end - 1));
             let has_result =
                 newer.done.is_some() || (link.when == When::Ended && (newer.failed.is_some() || is_skipped));
             let is_superseded = takes_newer && input.end < window.end && has_result;
@@ -167,7 +169,7 @@ impl Witness {
     }
 
     /// The seconds of an upstream schedule that some own seconds need: those up to its newest instant, or that instant alone.
-    fn input(&self, link: &Link, own: Range<u64>) -> Range<u64> {
+    pub(super) fn input(&self, link: &Link, own: Range<u64>) -> Range<u64> {
         let newest = self.schedules.get(&link.schedule).map_or(0, |upstream| upstream.newest(own.end - 1));
         own.start.min(newest)..newest + 1
     }

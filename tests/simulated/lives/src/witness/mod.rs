@@ -107,6 +107,8 @@ struct Book {
     is_removed: bool,
     /// True if that has happened since its last pause, which the item may have lost then.
     was_removed: bool,
+    /// The last second of the time in which it was removed.
+    removed_at: u64,
     /// True for an item that an owned list has dropped.
     is_retired: bool,
     /// The last instant of such an item, until it has caught up after a return.
@@ -258,6 +260,12 @@ impl Witness {
     fn check_once(&self, offer: &Offer) -> Checked {
         let Offer { name, run, .. } = offer;
         let book = &self.books[name];
+        let is_uncounted = |at: u64| {
+            let second = book.at(at);
+            Some(at) <= book.since
+                || (book.was_removed && at <= book.removed_at)
+                || (second.is_merged && second.due_at != second.done_for)
+        };
         let is_asked_for = |at: u64| {
             self.forced.contains(&run.id)
                 // The trigger of a one-off takes its period while a rerun of that is UNKNOWN.
@@ -266,7 +274,7 @@ impl Witness {
                 || (book.at(at).is_merged && run.is_remedy() && book.at(at).was_lost)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 // The cluster does not count the work of a deleted namesake or for a merged period, so a failure to redo it is a failure.
-                || ((offer.is_repair || offer.may_be_widened()) && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed || book.at(at).is_merged))
+                || ((offer.is_repair || offer.may_be_widened()) && book.at(at).is_broken && is_uncounted(at))
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
         if let Some(at) =
@@ -345,6 +353,7 @@ impl Witness {
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
                 second.is_broken |= !attempt.is_lost;
+                second.is_refused = false;
             } else if (offer.run.is_remedy() && !attempt.is_lost)
                 || second.done.is_none_or(|(_, ended)| ended < *begun)
             {

@@ -63,10 +63,11 @@ impl Witness {
         }
         if mode == Mode::Stale {
             for window in &target.windows.stale {
-                let seconds = seconds_of(*window);
-                self.book_mut(name).within(seconds.clone()).iter_mut().for_each(|it| it.may_refresh = true);
-                let is_refused = self.refuses_rerun(name, seconds.end - 1);
-                self.book_mut(name).within(seconds).iter_mut().for_each(|it| it.is_refused = is_refused);
+                for at in seconds_of(*window) {
+                    self.book_mut(name).within(at..at + 1)[0].may_refresh = true;
+                    let is_refused = self.books[name].at(at).is_broken && self.refuses_rerun(name, at);
+                    self.book_mut(name).within(at..at + 1)[0].is_refused = is_refused;
+                }
             }
         }
     }
@@ -109,11 +110,17 @@ impl Witness {
         let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
         let newest_input = inputs().map(|input| input.succeeded).max();
         // A plan has the runs downstream of its work, even if that work then fails, is refused or is given up.
-        let is_rerun = |second: &super::Second| {
-            let is_left = second.is_waived || (second.failed.is_some() && second.done.is_none());
-            second.may_refresh || second.is_broken || (second.planned_by.is_some() && is_left)
+        let is_rerun = |second: &super::Second| second.may_refresh || second.is_broken;
+        let is_left = |second: super::Second| {
+            second.planned_by.is_some()
+                && (second.is_waived || (second.failed.is_some() && second.done.is_none()))
         };
-        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
+        let own = seconds_of(run.window());
+        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun))
+            || links.iter().any(|link| {
+                let input = self.input(link, own.clone()).start..own.end;
+                self.books_of(&link.schedule).any(|(_, book)| input.clone().any(|at| is_left(book.at(at))))
+            });
         let follows_refusal =
             || links.iter().any(|link| self.refuses_planned_work(link, seconds_of(run.window())));
         for second in seconds_of(run.window()).map(|at| book.at(at)) {

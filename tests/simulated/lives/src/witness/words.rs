@@ -174,7 +174,7 @@ impl Witness {
         if dismiss {
             book.holds.clear();
         }
-        (book.is_removed, book.was_removed) = (true, true);
+        (book.is_removed, book.was_removed, book.removed_at) = (true, true, now.max(newest));
         book.behind_since = None;
         book.seconds
             .iter_mut()
