@@ -56,15 +56,13 @@ impl DoubtedWork {
     }
 }
 
-/// A sentence on the downstream schedules with open doubts or restored time, because the consent takes their work, too. Empty if there are none.
+/// A sentence on the downstream schedules with open doubts, because the consent takes their work, too. Empty if there are none.
 pub(crate) fn warning(state: &State, schedule: &Schedule) -> String {
     // A doubt about excused time matters only once that is owed.
     let has_work = |it: &Schedule| state.has_owed_time(it.id) || state.failed_trigger(it).is_some();
-    let is_restored =
-        |it: &Schedule| it.coverage().is_some_and(|it| it.restored_in(Window::ALL).next().is_some());
     let has_doubts = |declared: &&Schedule| {
         let mut all = state.items_under(declared).chain([*declared]);
-        all.any(|it| (it.has_open_doubt(Window::ALL) || is_restored(it)) && has_work(it))
+        all.any(|it| it.has_open_doubt(Window::ALL) && has_work(it))
     };
     let all = downstream::of(state, [schedule.id]);
     let others = items::listed(all.into_iter().filter(has_doubts).map(|it| it.key.name.as_str()));

@@ -73,7 +73,8 @@ impl Omissions {
             };
             let names = items::listed(names.iter().map(String::as_str));
             let command = match omission {
-                Omission::Restored => {
+                // With that flag, only schedules outside the selection are left. Their entries have the steps.
+                Omission::Restored if !request.takes_restored => {
                     selection.arguments().map(|it| steps::repair_restored(&it).command).unwrap_or_default()
                 }
                 _other if question.is_empty() => String::new(),

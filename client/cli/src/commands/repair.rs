@@ -53,7 +53,7 @@ pub(crate) struct RepairArgs {
     /// Give the work new keys, for a receiver that repeats a stored refusal. It then cannot recognise work that it has done.
     #[arg(long, requires = "names", conflicts_with = "done")]
     new_key: bool,
-    /// After a restore: also run the possibly done periods from --from on. With --done: record those from --from to --to as done.
+    /// After a restore: also run the possibly done periods of the selected schedules from --from on. With --done: record those from --from to --to as done.
     #[arg(long)]
     restored: bool,
     /// Reason for the audit. A terminal asks for it.

@@ -206,11 +206,14 @@ impl Planner {
         }
         let (waiting, running) = state.active_counts(schedule.id);
         *read += 1 + waiting + running + schedule.coverage().map_or(0, |it| it.stretches.len());
+        // A person vouches only for the schedules that they have selected. The plan names the restored periods downstream.
+        let is_vouched_for = self.request.takes_restored && scope.is_selected;
         let look = Look {
             state,
             schedule,
             request: &self.request,
-            periods: match self.request.takes_restored {
+            is_vouched_for,
+            periods: match is_vouched_for {
                 true => state.periods_as_vouched(schedule, state.unknown_runs(schedule.id)),
                 false => state.periods(schedule.id),
             },
@@ -293,6 +296,8 @@ struct Look<'a> {
     schedule: &'a Schedule,
     request: &'a Request,
     periods: Periods,
+    /// Its restored periods count as owed.
+    is_vouched_for: bool,
     is_selected: bool,
     /// The time that upstream schedules will run.
     upstream: Vec<Window>,
@@ -463,7 +468,7 @@ impl Look<'_> {
         *read += undone.len() + others.len();
         let answered: Vec<_> = undone.iter().map(|run| run.window()).collect();
         // The verdicts come first, and the time of those runs is owed from then on.
-        let settled = (!undone.is_empty()).then(|| match self.request.takes_restored {
+        let settled = (!undone.is_empty()).then(|| match self.is_vouched_for {
             true => self.state.periods_as_vouched(self.schedule, others.into_iter()),
             false => self.state.periods_beside(self.schedule, others.into_iter()),
         });

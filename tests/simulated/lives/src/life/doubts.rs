@@ -38,10 +38,6 @@ impl Life {
         for (id, step) in steps {
             if step.text.contains("check and record that first") {
                 is_settled &= self.record_all_done_work()?;
-                if step.command.contains(" --restored ") || line.contains("restored=yes") {
-                    let all: Vec<_> = self.schedules().map(|it| it.id).collect();
-                    all.into_iter().try_for_each(|id| self.record_restored_work(id))?;
-                }
             }
             if step.text.contains("cannot tell") {
                 self.check_possibly_done(&step)?;
