@@ -129,8 +129,13 @@ fn lives_with_rare_crossings_of_edits_and_waiting_runs() {
 }
 
 #[test]
-fn lives_whose_consent_after_a_restore_reaches_downstream() {
-    check_both(&[26_033_475, 21_016_008]);
+fn lives_with_restored_work_downstream_of_a_repair() {
+    check_both(&[26_033_475, 21_016_008, 70_085_698]);
+}
+
+#[test]
+fn a_life_whose_true_input_comes_after_two_wrong_verdicts() {
+    check_both(&[70_103_247]);
 }
 
 #[test]

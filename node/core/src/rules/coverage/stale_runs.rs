@@ -264,7 +264,10 @@ impl State {
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
-        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) || self.confirms_merged_runs(run) {
+        // A lost attempt has succeeded after its rerun (VERDICT-1).
+        let is_doubled = || schedule.doubled().any(|at| at == run.nominal_at) && !self.is_before_11();
+        let is_first = !run.is_remedy() && made_up.is_none() && !is_doubled();
+        if window.is_empty() || is_first || self.confirms_merged_runs(run) {
             return None;
         }
         let work = self.work_of(schedule, window, made_up);
