@@ -294,19 +294,20 @@ impl State {
             && self.rows_in_chain(schedule, at).all(|run| run.attempt.0 == 0)
     }
 
-    /// Reports whether a schedule without a row in the chain of a run was skipped in it, because its own input is only being repeated.
+    /// Reports whether a schedule without a row in the chain of a skipped link was skipped, too, behind a run that did not succeed.
     fn has_lost_part(&self, schedule: &Schedule, run: &Run) -> bool {
-        let awaits_success = |(upstream, when): (&Schedule, When)| {
-            let part = self.part_in_chain(upstream.id, run.nominal_at);
+        let has_held_it_up = |(upstream, when): (&Schedule, When)| {
+            let first = self.rows_in_chain(upstream.id, run.nominal_at).last();
             when == When::Succeeded
                 && schedule.follows(upstream)
-                && part.is_some_and(|it| !self.has_ended(it.id))
+                && first.is_some_and(|it| it.state.ending() != Some(Ending::Succeeded))
         };
         // A rehearsal leaves out the schedules that lack its parameter.
         !self.is_before_11()
             && !run.has_own_values()
             && schedule.created_at <= run.nominal_at
-            && self.named_by(schedule).any(awaits_success)
+            && self.has_lacked_input(run.schedule, run.nominal_at)
+            && self.named_by(schedule).any(has_held_it_up)
     }
 
     fn takes_part(&self, schedule: ScheduleId, at: UnixMillis) -> bool {
