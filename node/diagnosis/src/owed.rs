@@ -77,6 +77,8 @@ pub(crate) struct OwedWork {
     pub(crate) is_paused: bool,
     /// True if the example's stretch has periods that may have run before a restore. `belfry repair --restored` takes them.
     pub(crate) is_restored: bool,
+    /// True if the schedule had no items at these instants, so that nothing can run.
+    pub(crate) had_no_items: bool,
     pub(crate) since: UnixMillis,
 }
 
@@ -114,6 +116,7 @@ impl OwedWork {
             repair: None,
             is_paused: false,
             is_restored: false,
+            had_no_items: false,
             since: at,
         }
     }
@@ -195,6 +198,7 @@ impl OwedWork {
             is_paused: schedule.pause.as_ref().is_some_and(|pause| !pause.is_automatic()),
             repair: is_under_repair.then(|| open_repair_name(state, schedule)).flatten(),
             is_restored: schedule.coverage().is_some_and(|it| it.restored_in(span.window()).next().is_some()),
+            had_no_items: schedule.is_group() && kind != OwedKind::PossiblyDone,
             stretch: (first, last),
             first,
             last,

@@ -336,7 +336,9 @@ fn hindrance(
         Hindrance::PausedRepair(id) => ("its repair is paused", steps::resume_repair(&schedule.key, id)),
         Hindrance::PossiblyDone(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
-            return Some((clause, vec![steps::check_possibly_done(name, (window.start.next(), window.end))]));
+            let instants = (window.start.next(), window.end);
+            let settle = steps::dismiss(name, instants, "If nothing is missing, dismiss that time");
+            return Some((clause, vec![steps::check_possibly_done(name, instants), settle]));
         }
         Hindrance::Paused => {
             ("held by a pause", steps::resume(&crate::items::paused_with(state, &schedule.key)))

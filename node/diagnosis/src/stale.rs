@@ -61,7 +61,7 @@ impl StaleRuns {
             count => format!("{count} runs since {}", time(self.first)),
         };
         format!(
-            "{} is stale: {runs} began before the upstream work was done or redone",
+            "{} is stale: {runs} began before the upstream work was done, redone or recorded as done",
             short(&self.schedule)
         )
     }

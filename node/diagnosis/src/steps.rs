@@ -451,6 +451,10 @@ pub(crate) fn for_ended(run: &str, at: UnixMillis, kind: OwedKind, is_deleted: b
 pub(crate) fn remedy(owed: &OwedWork) -> Step {
     let schedule = &owed.schedule;
     match owed.kind {
+        _ if owed.had_no_items => {
+            let text = "It had no items then, so neither it nor a schedule after it has run. No repair can run that work, so dismiss it";
+            return dismiss(schedule, (owed.first, owed.last), text);
+        }
         OwedKind::Failed | OwedKind::Missed => {}
         OwedKind::PossiblyDone if owed.is_restored => return repair_restored(&short(schedule)),
         OwedKind::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
@@ -490,6 +494,9 @@ pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
         return steps;
     }
     steps.push(remedy(owed));
+    if owed.had_no_items {
+        return steps;
+    }
     let all = if owed.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
     if *count > 1 && owed.may_be_more {
         steps.push(inspect(schedule, format!("List all {all} that are not done"), "schedule coverage"));

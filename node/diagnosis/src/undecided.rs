@@ -25,6 +25,7 @@ enum Fate {
     Unfinished,
     Doubted,
     Restored,
+    Untold,
     Merged,
     Cancelled,
     Paused,
@@ -39,6 +40,7 @@ impl Fate {
             _ if schedule.coverage().is_some_and(|it| it.restored_in(periods).next().is_some()) => {
                 Self::Restored
             }
+            _ if kind.is_possibly_done() => Self::Untold,
             _ if schedule.has_open_doubt(periods) => Self::Doubted,
             _not_done => Self::Unfinished,
         }
@@ -49,6 +51,7 @@ impl Fate {
             Self::Unfinished => "left unfinished before a later success",
             Self::Doubted => "left in doubt before a later success",
             Self::Restored => "left in doubt by the restore",
+            Self::Untold => "left in doubt, without details",
             Self::Merged => "merged into a later run",
             Self::Cancelled => "merged into a cancelled run, and never ran",
             Self::Paused => "skipped in a pause",
@@ -176,6 +179,10 @@ impl Undecided {
             let name = short(&self.schedule);
             all.extend([steps::repair_restored(&name), steps::record_restored_as_done(&name)]);
         }
+        if has(Fate::Untold) {
+            let command = steps::check_possibly_done(&self.schedule, range).command;
+            all.push(steps::advice("Or check which of that work was done, and run only the rest", command));
+        }
         if has(Fate::Paused) {
             all.push(steps::advice(
                 "Or run only those of the pause",
@@ -185,7 +192,9 @@ impl Undecided {
         all.push(steps::dismiss(
             &self.schedule,
             range,
-            format!("Or give up only these periods{also}, and be asked again"),
+            format!(
+                "Or, if they are done or not needed, dismiss only these periods{also}, and be asked again"
+            ),
         ));
         all
     }
@@ -213,6 +222,11 @@ mod tests {
     fn restored_periods_get_the_steps_of_a_restore_and_no_plain_repair() {
         let [run, record] = &repairs_of(Fate::Restored, 0)[..] else { panic!("there are two steps") };
         assert!(run.command.contains("--restored --from") && record.command.contains("--restored --done"));
+    }
+
+    #[test]
+    fn time_without_details_gets_no_repair_that_would_leave_it_out() {
+        assert_eq!(repairs_of(Fate::Untold, 0), []);
     }
 
     #[test]

@@ -234,7 +234,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
             plain("Stale", "The work was done, then a rerun of it broke off")
         }
         Problem::Stale { .. } => {
-            plain("Stale", "Work began before the upstream work for its time was done or redone")
+            plain("Stale", "Work began before the upstream work for its time was done, redone or recorded")
         }
         Problem::RosterFull { .. } => whole("Roster full"),
         Problem::Overdue { is_behind: true, .. } => {

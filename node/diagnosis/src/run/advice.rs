@@ -277,7 +277,11 @@ fn on_owed(answer: &pb::RunExplanation) -> Vec<pb::Step> {
         _possibly_done => (OwedKind::PossiblyDone, start.next()),
     };
     let run = (!period.run.is_empty()).then(|| EndedRun { name: period.run.clone(), ..EndedRun::default() });
+    // The run of a schedule without items would have waited for an executor.
+    let is_of_empty_roster =
+        |run: &pb::Run| run.state() == State::Skipped && run.reason() == pb::run::Reason::NoExecutor;
     steps::for_owed(&OwedWork {
+        had_no_items: kind == OwedKind::Missed && answer.run.as_ref().is_some_and(is_of_empty_roster),
         stretch: (first, at),
         first,
         ..OwedWork::one(&answer.schedule, at, kind, run)

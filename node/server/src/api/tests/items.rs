@@ -361,6 +361,22 @@ async fn a_host_that_a_quota_keeps_off_a_roster_needs_attention() {
 }
 
 #[belfry_limit::test(paused)]
+async fn the_instant_of_an_empty_roster_gets_no_repair_that_could_not_run() {
+    let alone = still().await;
+    put(&alone, hourly(pb::Each { executors: true, ..Default::default() })).await.unwrap();
+    alone.clock.step_ms(HOUR);
+    alone.until(|state| state.unwell().next().is_some()).await;
+    let request = pb::GetAttentionRequest { parent: GROUP.into(), ..Default::default() };
+    let attention = alone.runs().get_attention(request).await.unwrap().into_inner();
+    let explained = why(&alone, &runs(&alone).await[0].name).await;
+    for steps in [&attention.concerns[0].steps, &explained.steps] {
+        let has = |action| steps.iter().any(|step| step.action() == action);
+        assert!(has(pb::step::Action::Dismiss) && !has(pb::step::Action::Repair), "{steps:?}");
+    }
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn requests_that_do_not_fit_items_are_refused_with_the_way_out() {
     let alone = still().await;
     let many: Vec<_> = (0..10_001).map(|number| format!("tenant-{number}")).collect();
