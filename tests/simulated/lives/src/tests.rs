@@ -183,6 +183,11 @@ fn a_life_whose_stale_plan_has_a_window_inside_another() {
     check_both(&[48_017_394]);
 }
 
+#[test]
+fn a_life_whose_resume_joins_other_periods_to_one_with_a_new_key() {
+    check_both(&[90_752_694]);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);

@@ -91,7 +91,8 @@ impl Step<'_> {
             // A chore judges the row. The guard may skip it, and a thousand more.
             self.cause(schedule, Duty::JUDGE);
         }
-        let is_renewed = touches(&ahead.renewed, window);
+        // A run has the key of its last period. A resume may have joined later ones to the time that a person has asked about.
+        let is_renewed = ahead.renewed.iter().any(|it| it.has(window.end));
         cut_out(&mut ahead.renewed, window);
         self.keep_windows(id, ahead);
         let run = self.insert_backfill_row(id, window);
