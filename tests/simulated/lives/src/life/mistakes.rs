@@ -74,7 +74,12 @@ impl Life {
     pub(super) fn note_healed_failures(&mut self) {
         let healed = self.schedules().filter(|it| it.definition.liveness.owes != Owes::Each).map(|it| {
             let shown = self.state().periods_shown(it.id);
-            (it.key.name.to_string(), shown.parts(Window::ALL, |kind| kind == PeriodKind::Dismissed))
+            (
+                it.key.name.to_string(),
+                shown.parts(Window::ALL, |kind| {
+                    matches!(kind, PeriodKind::Dismissed | PeriodKind::PossiblyDone)
+                }),
+            )
         });
         let healed = healed.collect();
         self.ordinary.as_mut().expect("the life has ordinary jobs").healed = healed;
