@@ -105,6 +105,22 @@ impl Step<'_> {
         self.owe_downstream(id, &owed);
     }
 
+    /// Lets a returned item owe the part of its absence that only its group was paused for. The end of that pause would not reach it.
+    pub(super) fn owe_unpaused_absence(&mut self, group: ScheduleId, id: ScheduleId, absence: Window) {
+        let Some(pause) = &self.state.slots[&group].schedule.pause else { return };
+        let own_from =
+            self.state.slots[&id].schedule.pause.as_ref().map_or(Window::ALL.end, |it| it.paused_at);
+        let time = absence.within(pause.own_time()).within(Window::new(Window::ALL.start, own_from));
+        let periods = self.state.stored_periods(id);
+        let paused = periods.ending_in(time).filter(|span| span.kind == PeriodKind::Paused);
+        let owed: Vec<_> = paused.map(|span| span.window()).collect();
+        if !owed.is_empty() && !self.state.is_before_11() {
+            self.rebook(id, &owed, |_| Some(PeriodKind::Missed));
+            self.note_missed(id, &owed);
+            self.owe_downstream(id, &owed);
+        }
+    }
+
     /// Books the periods of an absence, inside time that is stored as not done.
     pub(crate) fn book_absences(&mut self, id: ScheduleId, periods: &[Stretch]) {
         self.book_periods(id, periods);

@@ -332,6 +332,7 @@ impl Step<'_> {
                 // The pause keeps its start, so that a resume can make up for all of it.
                 self.set_pause(id, pause);
             }
+            self.owe_unpaused_absence(group_id, id, absence);
         }
         if !occurrences.is_empty() {
             self.state.set_occurrences(id, occurrences);
