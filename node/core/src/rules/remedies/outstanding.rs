@@ -75,7 +75,9 @@ fn left_to_do(schedule: &Schedule, span: Stretch) -> Option<Stretch> {
     if span.kind.is_owed() || span.kind == PeriodKind::Unknown {
         return Some(span);
     }
-    if span.kind != PeriodKind::Paused || schedule.definition.liveness.owes == Owes::Latest {
+    // A restore has made the time of a pause possibly done.
+    let may_be_paused = matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone);
+    if !may_be_paused || schedule.definition.liveness.owes == Owes::Latest {
         return None;
     }
     let in_pause = schedule.pause.as_ref().and_then(|pause| span.ending_in(pause.own_time()));
