@@ -34,7 +34,7 @@ impl Step<'_> {
         }
         for other in others {
             let owed = self.state.shared_runs(schedule, self.state.windows_of(other), &windows);
-            self.add_windows(other, Windows { owed, ..Windows::default() });
+            self.add_windows(other, Windows { owed, stale: Vec::new(), renewed: windows.renewed.clone() });
             windows.remove(self.state.windows_of(other));
         }
         let Some(from_at) = windows.all().map(|window| window.start.next()).min() else { return };
