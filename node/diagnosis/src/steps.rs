@@ -453,7 +453,8 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
     match owed.kind {
         _ if owed.had_no_items => {
             let text = "It had no items then, so neither it nor a schedule after it has run. No repair can run that work, so dismiss it";
-            return dismiss(schedule, (owed.first, owed.last), text);
+            // The dismissal reaches the items, which may owe periods between two such stretches.
+            return dismiss(schedule, owed.stretch, text);
         }
         OwedKind::Failed | OwedKind::Missed => {}
         OwedKind::PossiblyDone if owed.is_restored => return repair_restored(&short(schedule)),
