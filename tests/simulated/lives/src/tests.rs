@@ -188,6 +188,16 @@ fn a_life_whose_resume_joins_other_periods_to_one_with_a_new_key() {
     check_both(&[90_752_694]);
 }
 
+#[test]
+fn a_life_whose_resumed_item_is_absent_in_the_pause_of_its_list() {
+    check_both(&[100_227_765]);
+}
+
+#[test]
+fn a_life_that_triggers_a_paused_period_after_a_restore() {
+    check_both(&[110_127_611]);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);

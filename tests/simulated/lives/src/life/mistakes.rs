@@ -52,6 +52,7 @@ impl Life {
         self.edit(act.schedule, &Options::from([change.clone()]))?;
         if self.files[act.schedule][change.0] == change.1 {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
+            self.accept_deleted_items();
             // A person who pauses and removes one item gives its periods up.
             if let Some(item) = item
                 && (!self.files[act.schedule].contains_key("owes-each") || level < Feature::Periods.level())
@@ -73,12 +74,11 @@ impl Life {
     /// Notes those failures, right after the raise.
     pub(super) fn note_healed_failures(&mut self) {
         let healed = self.schedules().filter(|it| it.definition.liveness.owes != Owes::Each).map(|it| {
-            let shown = self.state().periods_shown(it.id);
+            let (stored, shown) = (self.state().periods(it.id), self.state().periods_shown(it.id));
+            let owed = stored.parts(Window::ALL, PeriodKind::is_owed).into_iter();
             (
                 it.key.name.to_string(),
-                shown.parts(Window::ALL, |kind| {
-                    matches!(kind, PeriodKind::Dismissed | PeriodKind::PossiblyDone)
-                }),
+                owed.flat_map(|owed| shown.parts(owed, |kind| !kind.is_owed())).collect(),
             )
         });
         let healed = healed.collect();
