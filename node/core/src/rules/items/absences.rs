@@ -62,11 +62,7 @@ impl Step<'_> {
 
     /// Lets departed items owe the pause of a group, because its end has not given those periods up.
     pub(crate) fn owe_paused_absence(&mut self, id: ScheduleId, pause: Window) {
-        self.rebook_absences(id, pause, |kind| match kind {
-            PeriodKind::Paused => PeriodKind::Missed,
-            PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
-            other => other,
-        });
+        self.rebook_absences(id, pause, without_pause);
     }
 
     /// Puts the absence of departed items in doubt where another scheduler has had their group (THEIRS-1).
@@ -82,19 +78,20 @@ impl Step<'_> {
         if self.state.slots[&id].schedule.rare().absences.is_empty() {
             return;
         }
-        self.change_departed(id, |rare| {
-            let inside: Vec<_> = rare.absences.iter().filter_map(|it| it.ending_in(window)).collect();
-            for periods in inside.into_iter().filter(|it| change(it.kind) != it.kind) {
-                replace_stretches(&mut rare.absences, periods.window(), |_| {
-                    vec![Stretch { kind: change(periods.kind), ..periods }]
-                });
-            }
-        });
+        self.change_departed(id, |rare| rebook(&mut rare.absences, window, change));
     }
 
     /// Gives a returning item the periods that its group has had in some windows.
     pub(super) fn owe_absence(&mut self, group: ScheduleId, id: ScheduleId, windows: &[Window]) {
-        let kept = &self.state.slots[&group].schedule.rare().absences;
+        let mut kept = self.state.slots[&group].schedule.rare().absences.clone();
+        if let Some(pause) = self.state.slots[&group].schedule.pause.as_ref()
+            && !self.state.is_before_11()
+        {
+            // The end of the group's pause does not reach an item that was resumed alone.
+            let own = self.state.slots[&id].schedule.pause.as_ref();
+            let unpaused = Window::new(Window::ALL.start, own.map_or(Window::ALL.end, |it| it.paused_at));
+            rebook(&mut kept, pause.own_time().within(unpaused), without_pause);
+        }
         let periods: Vec<_> =
             kept.iter().flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
         // This remains only where the group has dropped periods at its limit.
@@ -103,22 +100,6 @@ impl Step<'_> {
         let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
         self.note_missed(id, &owed);
         self.owe_downstream(id, &owed);
-    }
-
-    /// Lets a returned item owe the part of its absence that only its group was paused for. The end of that pause would not reach it.
-    pub(super) fn owe_unpaused_absence(&mut self, group: ScheduleId, id: ScheduleId, absence: Window) {
-        let Some(pause) = &self.state.slots[&group].schedule.pause else { return };
-        let own_from =
-            self.state.slots[&id].schedule.pause.as_ref().map_or(Window::ALL.end, |it| it.paused_at);
-        let time = absence.within(pause.own_time()).within(Window::new(Window::ALL.start, own_from));
-        let periods = self.state.stored_periods(id);
-        let paused = periods.ending_in(time).filter(|span| span.kind == PeriodKind::Paused);
-        let owed: Vec<_> = paused.map(|span| span.window()).collect();
-        if !owed.is_empty() && !self.state.is_before_11() {
-            self.rebook(id, &owed, |_| Some(PeriodKind::Missed));
-            self.note_missed(id, &owed);
-            self.owe_downstream(id, &owed);
-        }
     }
 
     /// Books the periods of an absence, inside time that is stored as not done.
@@ -130,6 +111,11 @@ impl Step<'_> {
             let restored: Vec<_> =
                 periods.iter().filter_map(|it| Some(it.ending_in(before)?.window())).collect();
             self.book_as_restored(id, &restored, PeriodKind::is_failed_or_missed);
+            if !self.state.is_before_11() {
+                self.rebook(id, &restored, |kind| {
+                    (kind == PeriodKind::Paused).then_some(PeriodKind::PossiblyDone)
+                });
+            }
         }
     }
 
@@ -153,6 +139,25 @@ impl Step<'_> {
             self.change_departed(id, |rare| periods = std::mem::take(&mut rare.absences));
         }
         periods
+    }
+}
+
+/// Gives the periods of an absence another kind, if their nominal times lie in a window.
+fn rebook(absences: &mut Vec<Stretch>, window: Window, change: fn(PeriodKind) -> PeriodKind) {
+    let inside: Vec<_> = absences.iter().filter_map(|it| it.ending_in(window)).collect();
+    for periods in inside.into_iter().filter(|it| change(it.kind) != it.kind) {
+        replace_stretches(absences, periods.window(), |_| {
+            vec![Stretch { kind: change(periods.kind), ..periods }]
+        });
+    }
+}
+
+/// The kind that a period of an absence has if its pause does not excuse it.
+fn without_pause(kind: PeriodKind) -> PeriodKind {
+    match kind {
+        PeriodKind::Paused => PeriodKind::Missed,
+        PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
+        other => other,
     }
 }
 

@@ -327,12 +327,11 @@ impl Step<'_> {
         }
         if let Some(absence) = absence {
             self.state.hand_out(id, absence.end);
-            self.owe_absence(group_id, id, &[absence]);
             if pause.is_some() {
                 // The pause keeps its start, so that a resume can make up for all of it.
                 self.set_pause(id, pause);
             }
-            self.owe_unpaused_absence(group_id, id, absence);
+            self.owe_absence(group_id, id, &[absence]);
         }
         if !occurrences.is_empty() {
             self.state.set_occurrences(id, occurrences);

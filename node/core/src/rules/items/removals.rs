@@ -85,7 +85,6 @@ impl Step<'_> {
             let is_given_up = |kind| matches!(kind, PeriodKind::Cancelled | PeriodKind::PossiblyDone);
             let given_up = self.state.stored_periods(id).parts(absence, is_given_up);
             self.owe_absence(group, id, &given_up);
-            self.owe_unpaused_absence(group, id, absence);
         }
     }
 

@@ -75,11 +75,12 @@ fn left_to_do(schedule: &Schedule, span: Stretch) -> Option<Stretch> {
     if span.kind.is_owed() || span.kind == PeriodKind::Unknown {
         return Some(span);
     }
-    // A restore has made the time of a pause possibly done.
+    // A restore has made the undecided periods of a pause possibly done.
     let may_be_paused = matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone);
     if !may_be_paused || schedule.definition.liveness.owes == Owes::Latest {
         return None;
     }
-    let in_pause = schedule.pause.as_ref().and_then(|pause| span.ending_in(pause.own_time()));
+    let pause = schedule.pause.as_ref().filter(|_| span.kind == PeriodKind::Paused);
+    let in_pause = pause.and_then(|pause| span.ending_in(pause.own_time()));
     in_pause.or_else(|| schedule.undecided().iter().rev().find_map(|listed| span.ending_in(listed.window())))
 }
