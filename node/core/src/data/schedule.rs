@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::data::chain::Judgement;
-use crate::data::coverage::{Coverage, Stretch, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Stretch, Window};
 use crate::data::deadline::LateEnds;
 use crate::data::definition::{Definition, Target};
 use crate::data::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -528,6 +528,12 @@ impl Pause {
             self.holds_at(UnixMillis(i64::MIN)).into_iter().filter(|it| it.purpose() != HoldKind::Plain);
         let end = theirs.map(|hold| hold.since).min().unwrap_or(Window::ALL.end);
         Window::new(self.paused_at, end.max(self.paused_at))
+    }
+
+    /// The periods of a span that it has skipped in its own time. A restore has made them possibly done.
+    pub(crate) fn skipped_in(&self, span: Stretch) -> Option<Stretch> {
+        let is_skipped = matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone);
+        is_skipped.then(|| span.ending_in(self.own_time()))?
     }
 
     /// Reports whether the hold of a person covers an instant.

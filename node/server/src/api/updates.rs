@@ -84,6 +84,7 @@ impl Update {
             | Rejection::NotOwed { .. }
             | Rejection::NotSettled { .. }
             | Rejection::Outstanding { .. }
+            | Rejection::PausedInDoubt { .. }
             | Rejection::PlanOutdated { .. }
             | Rejection::Owing { .. }
             | Rejection::Chain { .. }

@@ -530,7 +530,9 @@ fn rejection_row(rejection: &Rejection) -> Row {
             Row::new(Code::FailedPrecondition, "RUN_NOT_OVER").with("state", state)
         }
         Rejection::NotOwed { key, .. } => schedule_row("NOT_OWED", key),
-        Rejection::Outstanding { key, .. } => schedule_row("OUTSTANDING_WORK", key),
+        Rejection::Outstanding { key, .. } | Rejection::PausedInDoubt { key } => {
+            schedule_row("OUTSTANDING_WORK", key)
+        }
         Rejection::NotSettled { key, .. } => schedule_row("NOT_SETTLED", key),
         Rejection::Owing { key, count } => schedule_row("OWING", key).with("count", count),
         Rejection::Chain { key, problem: ChainProblem::Named(by) } => schedule_row("SCHEDULE_IN_USE", key)

@@ -105,6 +105,15 @@ pub enum Rejection {
         /// State of the period.
         state: Option<PeriodKind>,
     },
+    /// A trigger could do the work of a paused period that the former cluster has made up for.
+    #[error(
+        "{key} may have done this work already, because a restore has left its pause in doubt: resume it if it is paused, and \
+         `belfry why {key}` says what to check. For an additional run, set `extra` (--extra)"
+    )]
+    PausedInDoubt {
+        /// The schedule.
+        key: ScheduleKey,
+    },
     /// A trigger could do the work of a period a second time.
     #[error("{key} {}. For an additional run, set `extra` (--extra)", match state {
         PeriodState::Working => format!("is running already: wait for its end, and if it fails, trigger again or use `belfry repair {key}`"),

@@ -108,10 +108,8 @@ impl Step<'_> {
         let periods = self.state.stored_periods(id);
         // Belfry's own hold has left its periods owed.
         self.note_missed(id, &[pause.own_time()]);
-        let paused: Vec<_> = periods
-            .ending_in(pause.own_time())
-            .filter(|span| matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone))
-            .collect();
+        let paused: Vec<_> =
+            periods.ending_in(pause.own_time()).filter_map(|span| pause.skipped_in(span)).collect();
         if self.state.is_needed_downstream(id) {
             paused.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
         } else {
@@ -224,7 +222,7 @@ impl State {
         let Some(pause) = pause.as_ref().filter(|_| counts && deletion.is_none()) else { return Vec::new() };
         self.stored_periods(id)
             .ending_in(pause.own_time())
-            .filter(|it| it.kind == PeriodKind::Paused)
+            .filter_map(|span| pause.skipped_in(span))
             .collect()
     }
 

@@ -120,6 +120,9 @@ impl Step<'_> {
             Some(Outstanding::Owed(window)) => return Ok(TriggeredRun::Rerun(window)),
             Some(Outstanding::Working) if owes != Owes::Latest && !may_add_to_working => PeriodState::Working,
             Some(Outstanding::PossiblyDone) if owes != Owes::Latest => PeriodState::PossiblyDone,
+            Some(Outstanding::PausedInDoubt) => {
+                return Err(Rejection::PausedInDoubt { key: schedule.key.clone() });
+            }
             Some(Outstanding::Working | Outstanding::PossiblyDone) | None => {
                 return Ok(TriggeredRun::New(values));
             }

@@ -15,6 +15,8 @@ pub(crate) enum Outstanding {
     Working,
     Owed(Window),
     PossiblyDone,
+    /// A pause has skipped it, and a restore has made it possibly done. It is not owed yet, so no repair names it.
+    PausedInDoubt,
 }
 
 impl Step<'_> {
@@ -63,6 +65,9 @@ impl State {
                 Outstanding::Waiting(run.id)
             });
         }
+        if periods.state_at(at) == Some(PeriodKind::PossiblyDone) {
+            return Some(Outstanding::PausedInDoubt);
+        }
         let is_admitted =
             |window: &Window| self.admitted(schedule, &periods, *window, Consent::Named) == [*window];
         let owed = periods.period_at(at).map(|(window, _)| window).filter(is_admitted);
@@ -80,7 +85,6 @@ fn left_to_do(schedule: &Schedule, span: Stretch) -> Option<Stretch> {
     if !may_be_paused || schedule.definition.liveness.owes == Owes::Latest {
         return None;
     }
-    let pause = schedule.pause.as_ref().filter(|_| span.kind == PeriodKind::Paused);
-    let in_pause = pause.and_then(|pause| span.ending_in(pause.own_time()));
+    let in_pause = schedule.pause.as_ref().and_then(|pause| pause.skipped_in(span));
     in_pause.or_else(|| schedule.undecided().iter().rev().find_map(|listed| span.ending_in(listed.window())))
 }
