@@ -116,6 +116,19 @@ impl State {
         joined(open)
     }
 
+    /// The owed periods that have shared a skipped remedy, although no link excuses them. They stay owed.
+    ///
+    /// One run is to make up for the hours from 17:00 to 21:00. The daily `import` of 18:00 is excused, and so is only that hour.
+    pub(crate) fn unexcused_in(&self, run: &Run, reads: &mut usize) -> Vec<Window> {
+        let periods = self.stored_periods(run.schedule);
+        let owed = || periods.ending_in(run.window()).filter(|span| span.kind.is_failed_or_missed());
+        let is_shared = owed().flat_map(Stretch::periods).nth(1).is_some();
+        if !is_shared || has_upstream_periods(&self.slots[&run.schedule].schedule) || self.is_before_11() {
+            return Vec::new();
+        }
+        self.without_other_excuses(run.schedule, &periods, owed(), reads)
+    }
+
     /// The time among some skipped periods of a schedule that no link excuses any more.
     ///
     /// `close` runs after `post` and `rates`. At 18:00 `post` fails and `rates` is paused, so `close` is skipped. The
@@ -128,9 +141,7 @@ impl State {
         reads: &mut usize,
     ) -> Vec<Window> {
         let schedule = &self.slots[&id].schedule;
-        let has_same_periods =
-            schedule.definition.links().len() == 1 && schedule.definition.timing_upstream().is_some();
-        if has_same_periods {
+        if has_upstream_periods(schedule) {
             return skipped.map(|span| span.window()).collect();
         }
         let mut owed = Vec::new();
@@ -241,4 +252,9 @@ impl State {
         };
         self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
     }
+}
+
+/// Reports whether a schedule has one link, which gives it its periods.
+fn has_upstream_periods(schedule: &Schedule) -> bool {
+    schedule.definition.links().len() == 1 && schedule.definition.timing_upstream().is_some()
 }

@@ -146,7 +146,9 @@ impl Step<'_> {
         if !self.state.may_merge(&self.state.slots[&id].schedule) {
             return self.keep_offered_windows(id);
         }
-        let mut grown = self.merge_judged(id, waits, State::would_fall_behind);
+        let mut grown = self.merge_judged(id, waits, |state, older, newer, waits| {
+            state.would_fall_behind(older, newer, waits) || state.may_be_excused_alone(older, newer, waits)
+        });
         // A row is released only if its whole window is.
         grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));
         for run in grown {
@@ -271,6 +273,20 @@ fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
 }
 
 impl State {
+    /// Reports whether an open upstream run may yet excuse only one of two rows. A merged row would be skipped as a whole.
+    ///
+    /// The hourly `report` waits from 18:00 to 22:00 for the daily `import` of 18:00, which a person then cancels. That excuses
+    /// only the hour of 18:00.
+    fn may_be_excused_alone(&self, older: RunId, newer: RunId, judged: &Waits) -> bool {
+        let schedule = &self.slots[&self.runs[&older].schedule].schedule;
+        let has_instant = |run: RunId, upstream: ScheduleId| {
+            schedule.awaited(run, upstream).is_some_and(|at| self.runs[&run].window().has(at))
+        };
+        let open = judged[&newer].iter().filter(|wait| matches!(wait.obstacle, Obstacle::Open(_)));
+        let mut awaited = open.map(|wait| self.declared(wait.schedule));
+        !self.is_before_11() && awaited.any(|it| has_instant(older, it) != has_instant(newer, it))
+    }
+
     /// The rows of a schedule with a chain that need the word of its guard before they begin.
     fn rows_to_judge(&self, lanes: &Lanes) -> impl Iterator<Item = RunId> {
         let retries = lanes.open.iter().copied().filter(|id| self.is_guarded_retry(&self.runs[id]));

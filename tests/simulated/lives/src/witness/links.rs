@@ -220,9 +220,11 @@ impl Witness {
                         && is_excused(period.start.min(*end)..end + 1)
                 })
             });
+            // An excused instant excuses only the period that it lies in.
+            let input = self.input(link, period.clone());
             link.when == When::Failed
                 || is_given_up
-                || is_excused(self.input(link, period.clone()))
+                || (period.contains(&(input.end - 1)) && is_excused(input))
                 || (has_next && is_excused(period.clone()))
         })
     }
