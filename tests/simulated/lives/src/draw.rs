@@ -276,8 +276,34 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
         let at = chance.within(DUSK..dawn);
         acts.push(act(chance, at, Verb::RaiseFrom(former), 0));
     }
+    if seed % 32 == 25 {
+        add_restored_pause(chance, &mut acts, count);
+    }
     acts.sort_by_key(|act| act.at);
     acts
+}
+
+/// Adds a pause that lasts over a restore, and hasty acts in it. Single draws meet like that in fewer than one of a million lives.
+fn add_restored_pause(chance: &mut Chance, acts: &mut Vec<Act>, count: usize) {
+    let place = chance.within(0..count as u64) as usize;
+    if chance.one_in(2) {
+        acts[1 + place].options.insert("each", "p,q".to_owned());
+    }
+    let paused_at = DUSK + chance.within(1..30);
+    let (lost_at, seconds) = (paused_at + chance.within(5..25), chance.within(1..15));
+    let mut soon = || lost_at + seconds + chance.within(1..25);
+    let (mistake_at, trigger_at, resumed_at, opened_at) = (soon(), soon(), soon(), soon());
+    for (at, verb) in [
+        (paused_at, Verb::Pause),
+        (lost_at, Verb::Restore(seconds)),
+        (opened_at, Verb::ResumeCluster),
+        (trigger_at, Verb::Trigger),
+        (mistake_at, Verb::Mistake),
+        (resumed_at, Verb::Resume),
+        (mistake_at + chance.within(1..30), Verb::Undo),
+    ] {
+        acts.push(Act { options: Options::new(), ..act(chance, at, verb, place) });
+    }
 }
 
 fn ordinary_verb(chance: &mut Chance) -> Verb {

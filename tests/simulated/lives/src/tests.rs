@@ -198,6 +198,16 @@ fn a_life_that_triggers_a_paused_period_after_a_restore() {
     check_both(&[110_127_611]);
 }
 
+#[test]
+fn lives_that_remove_an_item_beside_a_pause() {
+    check_both(&[160_067_513, 161_032_665]);
+}
+
+#[test]
+fn a_life_whose_merged_run_meets_an_excused_trigger() {
+    check_both(&[140_012_253]);
+}
+
 fn check_both(seeds: &[u64]) {
     for seed in seeds {
         check(*seed..seed + 1);

@@ -105,9 +105,9 @@ pub enum Rejection {
         /// State of the period.
         state: Option<PeriodKind>,
     },
-    /// A trigger could do the work of a paused period that the former cluster has made up for.
+    /// A trigger could do the work of a paused period that is in doubt, as after a restore.
     #[error(
-        "{key} may have done this work already, because a restore has left its pause in doubt: resume it if it is paused, and \
+        "{key} may have done this work already, although a pause has skipped it: resume it if it is still paused, and \
          `belfry why {key}` says what to check. For an additional run, set `extra` (--extra)"
     )]
     PausedInDoubt {

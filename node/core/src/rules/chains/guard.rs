@@ -415,7 +415,11 @@ impl State {
             }
             // An UNKNOWN rerun takes nothing from the first result.
             let is_redone = |run: &Run| run.redoes_work() && run.window().shares_work(input);
-            self.periods_alone(item.id).spans(input).any(|span| span.kind == PeriodKind::Done)
+            // A returned item owes its absence. That is no excuse, also where a lenient link does not wait for it.
+            let may_owe = !item.is_deleted() && !self.is_before_11();
+            self.periods_alone(item.id)
+                .spans(input)
+                .any(|span| span.kind == PeriodKind::Done || (may_owe && span.kind.is_owed()))
                 || (!self.counts_idle_items() && self.unknown_runs(item.id).any(is_redone))
         })
     }

@@ -7,9 +7,9 @@ use std::iter::empty;
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
-use crate::data::run::{Reason, Run};
+use crate::data::run::{Reason, Run, RunEvent};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::chores::READS_PER_ROW;
 use crate::rules::chains::guard::{NEAR_MAX, input_of};
@@ -84,6 +84,23 @@ impl Step<'_> {
         }
     }
 
+    /// Ends a run that a link has excused. Those of its periods that have no instant of that upstream schedule are owed.
+    ///
+    /// The hourly `report` waits for the daily `import` of 18:00, and its rows up to 22:00 merge. A dismissal of the import excuses
+    /// only the hour of 18:00. Alone, the other hours would have run.
+    pub(super) fn end_excused(&mut self, run: RunId, upstream: ScheduleId) {
+        let id = self.state.runs[&run].schedule;
+        let (unexcused, reads) = self.state.without_instant_of(upstream, &self.state.runs[&run]);
+        self.spend(reads / READS_PER_ROW);
+        self.end_waiting(run, &RunEvent::Skip(Reason::AfterExcused));
+        if !unexcused.is_empty() {
+            self.book_periods(id, &unexcused);
+            let windows = joined(unexcused.iter().map(Stretch::window));
+            self.note_missed(id, &windows);
+            self.owe_downstream(id, &windows);
+        }
+    }
+
     /// Passes on that excused time of a schedule has become owed.
     ///
     /// `extract` is paused at 02:00, so `load` and then `publish` are skipped. A resume at 08:00 makes up for the pause.
@@ -116,17 +133,35 @@ impl State {
         joined(open)
     }
 
-    /// The owed periods that have shared a skipped remedy, although no link excuses them. They stay owed.
-    ///
-    /// One run is to make up for the hours from 17:00 to 21:00. The daily `import` of 18:00 is excused, and so is only that hour.
-    pub(crate) fn unexcused_in(&self, run: &Run, reads: &mut usize) -> Vec<Window> {
-        let periods = self.stored_periods(run.schedule);
-        let owed = || periods.ending_in(run.window()).filter(|span| span.kind.is_failed_or_missed());
-        let is_shared = owed().flat_map(Stretch::periods).nth(1).is_some();
-        if !is_shared || has_upstream_periods(&self.slots[&run.schedule].schedule) || self.is_before_11() {
-            return Vec::new();
-        }
-        self.without_other_excuses(run.schedule, &periods, owed(), reads)
+    /// The periods of a run in which an upstream schedule has no instant, if it has one in another. Also the number of periods read.
+    fn without_instant_of(&self, upstream: ScheduleId, run: &Run) -> (Vec<Stretch>, usize) {
+        let (schedule, own) =
+            (&self.slots[&run.schedule].schedule, Window::new(self.own_start(run), run.nominal_at));
+        // Nothing is noted for the link that gives the schedule its instants.
+        let awaited = schedule.awaited(run.id, upstream).filter(|at| own.has(*at));
+        let Some(awaited) =
+            awaited.filter(|_| run.is_guarded() && !schedule.is_deleted() && !self.is_before_11())
+        else {
+            return (Vec::new(), 0);
+        };
+        let upstream = &self.slots[&upstream].schedule;
+        let theirs = self.stored_periods(self.items_under(upstream).next().unwrap_or(upstream).id);
+        let ours = self.stored_periods(schedule.id);
+        let ends = self.period_ends_of(run).split_off(&own.start.next());
+        let starts = [own.start].into_iter().chain(ends.iter().copied());
+        let periods = starts.zip(&ends).map(|(start, end)| Window::new(start, *end));
+        let unexcused = periods
+            .filter(|it| !it.has(awaited) && !theirs.ending_in(*it).any(|span| span.kind.has_periods()))
+            .flat_map(|period| ours.spans(period))
+            .filter_map(|span| match span.kind {
+                kind if kind.is_failed_or_missed() => Some(span),
+                // The time of an open row of the timing is not stored.
+                PeriodKind::Done if !run.is_remedy() => {
+                    Some(Stretch::one(span.window(), PeriodKind::Missed, UnixMillis::default()))
+                }
+                _left_as_it_is => None,
+            });
+        (unexcused.collect(), ends.len())
     }
 
     /// The time among some skipped periods of a schedule that no link excuses any more.
@@ -141,7 +176,9 @@ impl State {
         reads: &mut usize,
     ) -> Vec<Window> {
         let schedule = &self.slots[&id].schedule;
-        if has_upstream_periods(schedule) {
+        let has_same_periods =
+            schedule.definition.links().len() == 1 && schedule.definition.timing_upstream().is_some();
+        if has_same_periods {
             return skipped.map(|span| span.window()).collect();
         }
         let mut owed = Vec::new();
@@ -252,9 +289,4 @@ impl State {
         };
         self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
     }
-}
-
-/// Reports whether a schedule has one link, which gives it its periods.
-fn has_upstream_periods(schedule: &Schedule) -> bool {
-    schedule.definition.links().len() == 1 && schedule.definition.timing_upstream().is_some()
 }

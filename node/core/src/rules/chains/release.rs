@@ -146,9 +146,7 @@ impl Step<'_> {
         if !self.state.may_merge(&self.state.slots[&id].schedule) {
             return self.keep_offered_windows(id);
         }
-        let mut grown = self.merge_judged(id, waits, |state, older, newer, waits| {
-            state.would_fall_behind(older, newer, waits) || state.may_be_excused_alone(older, newer, waits)
-        });
+        let mut grown = self.merge_judged(id, waits, State::would_fall_behind);
         // A row is released only if its whole window is.
         grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));
         for run in grown {
@@ -248,14 +246,18 @@ impl Step<'_> {
             // SKIPPED would say that nothing ran. The row keeps the report of its last attempt.
             return self.end_waiting(run, &RunEvent::Cancel(reason));
         }
-        let other = &self.state.slots[&other].schedule.key.name;
+        let name = &self.state.slots[&other].schedule.key.name;
         let message = match (reason, self.state.runs[&run].is_guarded()) {
-            (Reason::NotNeeded, _) => format!("{other} has not failed"),
-            (_, true) if lacks_items => format!("{other} has no item left for this period"),
-            (_, true) => format!("{other} is excused for this period"),
-            (_, false) => format!("the triggered run of {other} did not succeed"),
+            (Reason::NotNeeded, _) => format!("{name} has not failed"),
+            (_, true) if lacks_items => format!("{name} has no item left for this period"),
+            (_, true) => format!("{name} is excused for this period"),
+            (_, false) => format!("the triggered run of {name} did not succeed"),
         };
-        self.end_waiting(run, &RunEvent::Skip(reason));
+        if reason == Reason::AfterExcused {
+            self.end_excused(run, other);
+        } else {
+            self.end_waiting(run, &RunEvent::Skip(reason));
+        }
         self.state.drop_report(run);
         self.state.keep_report(run, Report { message, ..Report::default() });
     }
@@ -273,20 +275,6 @@ fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
 }
 
 impl State {
-    /// Reports whether an open upstream run may yet excuse only one of two rows. A merged row would be skipped as a whole.
-    ///
-    /// The hourly `report` waits from 18:00 to 22:00 for the daily `import` of 18:00, which a person then cancels. That excuses
-    /// only the hour of 18:00.
-    fn may_be_excused_alone(&self, older: RunId, newer: RunId, judged: &Waits) -> bool {
-        let schedule = &self.slots[&self.runs[&older].schedule].schedule;
-        let has_instant = |run: RunId, upstream: ScheduleId| {
-            schedule.awaited(run, upstream).is_some_and(|at| self.runs[&run].window().has(at))
-        };
-        let open = judged[&newer].iter().filter(|wait| matches!(wait.obstacle, Obstacle::Open(_)));
-        let mut awaited = open.map(|wait| self.declared(wait.schedule));
-        !self.is_before_11() && awaited.any(|it| has_instant(older, it) != has_instant(newer, it))
-    }
-
     /// The rows of a schedule with a chain that need the word of its guard before they begin.
     fn rows_to_judge(&self, lanes: &Lanes) -> impl Iterator<Item = RunId> {
         let retries = lanes.open.iter().copied().filter(|id| self.is_guarded_retry(&self.runs[id]));

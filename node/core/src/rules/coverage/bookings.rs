@@ -2,13 +2,12 @@
 //!
 //! The invariants are those of [`crate::coverage`].
 
-use crate::data::coverage::{PeriodKind, Stretch, Window, WorkSign, cut_out};
+use crate::data::coverage::{PeriodKind, Stretch, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Trigger};
 use crate::data::schedule::Schedule;
-use crate::rules::chains::READS_PER_ROW;
 use crate::rules::coverage::done_or_owed::{Booking, Circumstances, booking_of};
 use crate::rules::{State, Step};
 
@@ -74,10 +73,6 @@ impl Step<'_> {
         let is_by_person = run.reason() == Some(Reason::CancelRequested);
         let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, PeriodKind::Missed, now));
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
-        let (mut judged, mut reads) = (vec![window], 0);
-        if booking == Booking::Owed(PeriodKind::Upstream) {
-            self.state.unexcused_in(run, &mut reads).into_iter().for_each(|it| cut_out(&mut judged, it));
-        }
         // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was done.
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
         match booking {
@@ -131,12 +126,9 @@ impl Step<'_> {
                 }
             }
             if let Booking::Owed(kind) | Booking::PeriodAndOwed(kind) = booking {
-                for part in &judged {
-                    coverage.rebook(*part, now, |former| former.is_failed_or_missed().then_some(kind));
-                }
+                coverage.rebook(window, now, |former| former.is_failed_or_missed().then_some(kind));
             }
         });
-        self.spend(reads / READS_PER_ROW);
         self.state.note_restored(schedule, restored.as_slice());
         self.update_stale_marks(id, (booking != Booking::Nothing && kept.is_empty()).then_some(own));
     }

@@ -40,6 +40,14 @@ impl Step<'_> {
         if self.state.retires_on_removal(&self.state.slots[&id].schedule) {
             return self.begin_retirement(id);
         }
+        // No resume will come for an item that was paused alone. The edit has named no period as dropped, because the item stays.
+        let item = &self.state.slots[&id].schedule;
+        if item.definition.liveness.owes == Owes::Unstated
+            && self.state.slots[&self.state.declared(id)].schedule.pause.is_none()
+            && let Some(pause) = item.pause.clone()
+        {
+            self.owe_pause(id, &pause);
+        }
         for run in self.rows_to_cancel(id) {
             let row = &self.state.runs[&run];
             // The guard may have ended this row after the former one was cancelled.
@@ -170,10 +178,15 @@ impl State {
     /// Reports whether links have skipped some time in ascending windows, which an item would stay to owe after its removal.
     pub fn was_skipped_in(&self, item: &Schedule, windows: &[Window]) -> bool {
         let mut stored = item.coverage().into_iter().flat_map(|it| &it.stretches);
+        // A restore has made that time possibly done.
+        let is_skipped = |kind| {
+            kind == PeriodKind::Upstream
+                || (kind == PeriodKind::PossiblyDone && item.definition.chain.is_some())
+        };
         may_stay(item)
             && item.definition.keeps_owing()
             && !self.is_before_11()
-            && stored.any(|it| it.kind == PeriodKind::Upstream && touches(windows, it.window()))
+            && stored.any(|it| is_skipped(it.kind) && touches(windows, it.window()))
     }
 
     /// Reports whether a removed item is kept beyond an instant (EACH-7).

@@ -220,11 +220,12 @@ impl Witness {
                         && is_excused(period.start.min(*end)..end + 1)
                 })
             });
-            // An excused instant excuses only the period that it lies in.
+            // An excused instant excuses only the period that it lies in. The first one reaches back before the creation.
             let input = self.input(link, period.clone());
+            let has_instant = period.contains(&(input.end - 1)) || period.start <= own.instants[0] + 1;
             link.when == When::Failed
                 || is_given_up
-                || (period.contains(&(input.end - 1)) && is_excused(input))
+                || (has_instant && is_excused(input))
                 || (has_next && is_excused(period.clone()))
         })
     }
