@@ -68,6 +68,8 @@ pub(crate) struct Undecided {
     missed: u64,
     /// The schedules that have skipped the paused periods, too, as a list. An answer settles theirs with these.
     followers: String,
+    /// The nominal times of the first and the last paused period. A backfill refuses a range with time in doubt.
+    paused: Option<(UnixMillis, UnixMillis)>,
     /// The steps that record the oldest periods in doubt as done, or run them. A plain repair leaves those out.
     of_doubt: Option<[pb::Step; 2]>,
     /// True if the details of older periods were given up.
@@ -91,6 +93,7 @@ impl Undecided {
                 counts: BTreeMap::new(),
                 missed: 0,
                 followers: String::new(),
+                paused: None,
                 of_doubt: None,
                 may_be_more: false,
                 first: if is_folded { periods.start.next() } else { periods.first },
@@ -107,6 +110,9 @@ impl Undecided {
                 sum.of_doubt = doubted.first().map(|work| work.steps(schedule, &others));
             }
             sum.missed += u64::from(if kind == PeriodKind::Missed { periods.count } else { 0 });
+            if kind == PeriodKind::Paused {
+                sum.paused = Some((sum.paused.map_or(periods.first, |(first, _)| first), periods.end));
+            }
             if kind == PeriodKind::Paused && sum.followers.is_empty() {
                 let downstream = state.downstream(state.declared(schedule.id));
                 sum.followers =
@@ -183,10 +189,10 @@ impl Undecided {
             let command = steps::check_possibly_done(&self.schedule, range).command;
             all.push(steps::advice("Or check which of that work was done, and run only the rest", command));
         }
-        if has(Fate::Paused) {
+        if let Some(paused) = self.paused {
             all.push(steps::advice(
                 "Or run only those of the pause",
-                steps::backfill(&self.schedule, range, ""),
+                steps::backfill(&self.schedule, paused, ""),
             ));
         }
         all.push(steps::dismiss(

@@ -107,8 +107,8 @@ pub enum Rejection {
     },
     /// A trigger could do the work of a paused period that is in doubt, as after a restore.
     #[error(
-        "{key} may have done this work already, although a pause has skipped it: resume it if it is still paused, and \
-         `belfry why {key}` says what to check. For an additional run, set `extra` (--extra)"
+        "{key} may have done this work already, although a pause has skipped it: resume it, and \
+         `belfry repair {key}` says what to check. For an additional run, set `extra` (--extra)"
     )]
     PausedInDoubt {
         /// The schedule.

@@ -108,12 +108,23 @@ impl Step<'_> {
         let periods = self.state.stored_periods(id);
         // Belfry's own hold has left its periods owed.
         self.note_missed(id, &[pause.own_time()]);
-        let paused: Vec<_> =
-            periods.ending_in(pause.own_time()).filter_map(|span| pause.skipped_in(span)).collect();
-        if self.state.is_needed_downstream(id) {
-            paused.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
-        } else {
-            self.state.leave_undecided(id, &paused);
+        let paused = periods.ending_in(pause.own_time()).filter_map(|span| pause.skipped_in(span));
+        // A person who finds restored work done dismisses it. The schedules downstream must then still ask about theirs.
+        let is_needed = self.state.is_needed_downstream(id);
+        let is_owed =
+            |span: &Stretch| is_needed || (span.kind == PeriodKind::PossiblyDone && self.state.asks(id));
+        let (owed, undecided): (Vec<_>, Vec<_>) = paused.partition(is_owed);
+        owed.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
+        self.state.leave_undecided(id, &undecided);
+    }
+
+    /// Makes the undecided periods of past pauses owed, here and downstream, before a restore puts them in doubt.
+    ///
+    /// The former cluster may have made up for the pause of `extract`, and not yet for that of `load`.
+    pub(crate) fn owe_past_pauses(&mut self) {
+        for id in self.state.slots.keys().collect::<Vec<_>>() {
+            let paused = self.state.undecided(id).into_iter().filter(|(_, now)| *now == PeriodKind::Paused);
+            paused.for_each(|(periods, now)| self.owe_after_all(id, periods, now));
         }
     }
 

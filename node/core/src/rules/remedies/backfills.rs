@@ -347,10 +347,6 @@ impl State {
             let mut all = periods.ending_in(ahead).filter(|span| takes(span.kind)).flat_map(Stretch::periods);
             all.find(|period| periods.admitted(*period, barred.iter().copied(), Consent::Named) == [*period])
         };
-        // A removed item is kept only for the work that it has left (EACH-7).
-        if schedule.is_removed() {
-            return first_of(&PeriodKind::is_failed_or_missed);
-        }
         let starts = instants.iter().scan(previous, |previous, at| {
             Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
         });
@@ -361,6 +357,19 @@ impl State {
             if schedule.is_retired() { Some(schedule.watermark.next()) } else { self.next_instant(schedule) };
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
+        // A removed item is kept only for the work that it has left (EACH-7).
+        if schedule.is_removed() {
+            if self.is_before_11() {
+                return first_of(&PeriodKind::is_failed_or_missed);
+            }
+            let left = first_of(&|kind| {
+                kind.is_failed_or_missed() || (kind == PeriodKind::Paused && backfill.scope.takes(kind))
+            });
+            let is_doubted =
+                |window: &Window| periods.state_at(window.end) == Some(PeriodKind::PossiblyDoneAndOwed);
+            let doubted = timed.find(|it| backfill.mode == BackfillMode::Reprocess && is_doubted(it));
+            return left.into_iter().chain(doubted).min_by_key(|window| window.end);
+        }
         if backfill.mode == BackfillMode::Reprocess {
             let mut held = periods.parts(Window::ALL, |kind| kind == PeriodKind::Open);
             held.extend(held_elsewhere);

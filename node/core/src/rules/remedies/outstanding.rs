@@ -15,7 +15,7 @@ pub(crate) enum Outstanding {
     Working,
     Owed(Window),
     PossiblyDone,
-    /// A pause has skipped it, and a restore has made it possibly done. It is not owed yet, so no repair names it.
+    /// The present pause has skipped it, and a restore has made it possibly done. No repair names it before the resume.
     PausedInDoubt,
 }
 
@@ -65,7 +65,7 @@ impl State {
                 Outstanding::Waiting(run.id)
             });
         }
-        if periods.state_at(at) == Some(PeriodKind::PossiblyDone) {
+        if schedule.pause.is_some() && periods.state_at(at) == Some(PeriodKind::PossiblyDone) {
             return Some(Outstanding::PausedInDoubt);
         }
         let is_admitted =

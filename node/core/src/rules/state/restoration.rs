@@ -151,6 +151,9 @@ impl Step<'_> {
         let running =
             self.state.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
+        if skip_until.is_some() {
+            self.owe_past_pauses();
+        }
         // The former cluster has done them since, so their rows and owed periods fall under the rules below.
         self.take_all_chores();
         self.follow_chains(&mut FireTally::default());
