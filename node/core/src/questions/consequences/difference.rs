@@ -148,17 +148,21 @@ impl Difference<'_> {
         let wanted = without.parts(Window::ALL, |kind| !is_given_up(kind));
         add(Fate::Excuses, not_needed.into_iter().fold(wanted, cut_out), &is_given_up);
         add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_owed()), &PeriodKind::is_owed);
+        // Merged and paused periods keep their kinds, and nobody is asked about them any more.
+        let mut dropped = Vec::new();
         if schedule.is_deleted() {
-            // Merged and paused periods keep their kinds, and nobody is asked about them any more.
             let listed = self.without.undecided(schedule.id).into_iter().filter(|(_, now)| !now.is_owed());
-            let mut dropped: Vec<_> = listed.map(|(span, _)| span).collect();
+            dropped.extend(listed.map(|(span, _)| span));
+        }
+        let was_listed = self.without.schedule(schedule.id).is_some_and(|it| !it.is_removed());
+        if schedule.is_deleted() || (was_listed && self.with.gives_up_pause(schedule)) {
             let mut paused = self.without.paused_work(schedule.id);
             paused.retain(|span| !dropped.iter().any(|it| it.window().shares_work(span.window())));
             dropped.append(&mut paused);
-            for span in dropped {
-                let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
-                self.found.add(Fate::Excuses, &schedule.key, work);
-            }
+        }
+        for span in dropped {
+            let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
+            self.found.add(Fate::Excuses, &schedule.key, work);
         }
     }
 }

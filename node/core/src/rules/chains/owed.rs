@@ -6,10 +6,10 @@ use std::iter::empty;
 
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
-use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out, replace_stretches};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
-use crate::data::run::{Reason, Run, RunEvent};
+use crate::data::run::{Reason, Run, RunEvent, Series};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::chores::READS_PER_ROW;
 use crate::rules::chains::guard::{NEAR_MAX, input_of};
@@ -133,35 +133,49 @@ impl State {
         joined(open)
     }
 
-    /// The periods of a run in which an upstream schedule has no instant, if it has one in another. Also the number of periods read.
+    /// The periods of a run in which an upstream schedule has no instant, if it has one in another. Also the number of instants read.
     fn without_instant_of(&self, upstream: ScheduleId, run: &Run) -> (Vec<Stretch>, usize) {
-        let (schedule, own) =
-            (&self.slots[&run.schedule].schedule, Window::new(self.own_start(run), run.nominal_at));
+        let schedule = &self.slots[&run.schedule].schedule;
+        let own = Window::new(self.own_start(run), run.nominal_at);
         // Nothing is noted for the link that gives the schedule its instants.
-        let awaited = schedule.awaited(run.id, upstream).filter(|at| own.has(*at));
-        let Some(awaited) =
-            awaited.filter(|_| run.is_guarded() && !schedule.is_deleted() && !self.is_before_11())
-        else {
+        let Some(awaited) = schedule.awaited(run.id, upstream).filter(|at| own.has(*at)) else {
             return (Vec::new(), 0);
         };
+        if !run.is_guarded() || schedule.is_deleted() || self.is_before_11() {
+            return (Vec::new(), 0);
+        }
         let upstream = &self.slots[&upstream].schedule;
-        let theirs = self.stored_periods(self.items_under(upstream).next().unwrap_or(upstream).id);
-        let ours = self.stored_periods(schedule.id);
-        let ends = self.period_ends_of(run).split_off(&own.start.next());
-        let starts = [own.start].into_iter().chain(ends.iter().copied());
-        let periods = starts.zip(&ends).map(|(start, end)| Window::new(start, *end));
-        let unexcused = periods
-            .filter(|it| !it.has(awaited) && !theirs.ending_in(*it).any(|span| span.kind.has_periods()))
-            .flat_map(|period| ours.spans(period))
-            .filter_map(|span| match span.kind {
-                kind if kind.is_failed_or_missed() => Some(span),
-                // The time of an open row of the timing is not stored.
-                PeriodKind::Done if !run.is_remedy() => {
-                    Some(Stretch::one(span.window(), PeriodKind::Missed, UnixMillis::default()))
-                }
-                _left_as_it_is => None,
-            });
-        (unexcused.collect(), ends.len())
+        let oldest = self.items_under(upstream).min_by_key(|item| (item.is_retired(), item.id));
+        let theirs = self.stored_periods(oldest.unwrap_or(upstream).id);
+        let theirs = theirs.ending_in(own).filter(|span| span.kind.has_periods()).flat_map(Stretch::periods);
+        let (mut periods, mut reads) = (self.periods_of_open(run, own), 0);
+        for at in theirs.map(|period| period.end).take(EXCUSES_READ_MAX).chain([awaited]) {
+            reads += 1;
+            let found = periods.get(periods.partition_point(|span| span.end < at));
+            let later = found.and_then(|span| span.ending_in(Window::of_range(at, Window::ALL.end)));
+            if let Some(period) = later.and_then(|span| span.periods().next()).filter(|it| it.has(at)) {
+                replace_stretches(&mut periods, period, |_| Vec::new());
+            }
+        }
+        (periods, reads)
+    }
+
+    /// The periods that an open run is to do in its `own` window. Its merged rows have their instants, and so has the coverage.
+    fn periods_of_open(&self, run: &Run, own: Window) -> Vec<Stretch> {
+        let mut periods = Vec::new();
+        let mut add = |span: Stretch| replace_stretches(&mut periods, span.window(), |_| vec![span]);
+        if !run.is_remedy() {
+            let rows =
+                self.rows_before(run.schedule, (run.nominal_at, Series::Timing)).take(EXCUSES_READ_MAX);
+            let merged = rows.filter(|it| it.series() == Series::Timing).map(|it| it.nominal_at);
+            for end in [own.end].into_iter().chain(merged).take_while(|end| own.has(*end)) {
+                add(Stretch::one(Window::new(own.start, end), PeriodKind::Missed, UnixMillis::default()));
+            }
+            let listed = self.slots[&run.schedule].schedule.undecided().iter();
+            listed.filter(|it| it.kind.has_periods()).flat_map(|it| it.cut(own)).for_each(&mut add);
+        }
+        self.stored_periods(run.schedule).spans(own).filter(|it| it.kind.is_failed_or_missed()).for_each(add);
+        periods
     }
 
     /// The time among some skipped periods of a schedule that no link excuses any more.

@@ -4,17 +4,12 @@
 //!   02:00 merge into that of 03:00. Only a person knows whether the job has read its window, or its nominal time alone. If it has, the
 //!   work is as old as that run, so the record of it makes no run stale.
 
-use std::collections::BTreeSet;
-
-use crate::data::coverage::{PeriodKind, Stretch, Window, WorkSign, cut_out};
+use crate::data::coverage::{PeriodKind, Window, WorkSign, cut_out};
 use crate::data::definition::{Owes, WindowPolicy};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
 use crate::data::run::{Ending, Run, Series, Trigger};
 use crate::rules::{State, Step};
-
-/// Number of rows, and of stored periods, among which to look for the instants of a run. More than a schedule keeps by default.
-const INSTANTS_MAX: usize = 2048;
 
 impl Step<'_> {
     /// Books the own period of a row that is about to be merged into a newer one.
@@ -77,18 +72,6 @@ impl State {
             return Vec::new();
         }
         self.stored_periods(run.schedule).parts(earlier, |kind| kind == PeriodKind::Done)
-    }
-
-    /// The instants that a run stands for. Its merged rows have them, and so has the coverage.
-    pub(crate) fn period_ends_of(&self, run: &Run) -> BTreeSet<UnixMillis> {
-        let (schedule, window) = (&self.slots[&run.schedule].schedule, run.window());
-        let rows = self.rows_from(schedule.id, window.start.next()).take(INSTANTS_MAX);
-        let rows =
-            rows.take_while(|it| it.nominal_at < window.end).filter(|it| it.series() == Series::Timing);
-        let stored = schedule.coverage().into_iter().flat_map(|it| it.stretches.iter().chain(&it.undecided));
-        let periods = stored.filter(|it| it.kind.has_periods()).filter_map(|it| it.ending_in(window));
-        let listed = periods.flat_map(Stretch::periods).take(INSTANTS_MAX).map(|period| period.end);
-        rows.map(|it| it.nominal_at).chain(listed).chain([window.end]).collect()
     }
 
     /// Divides the window of a run into the owed periods that were merged into it, and the rest.

@@ -10,9 +10,11 @@
 //! - STALE-2: of a run for several periods, only those are stale that needed the work, unless the newest run is enough. A period
 //!   that the run may have done becomes stale when its success or a person's record says that it has.
 
+use std::collections::BTreeSet;
+
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
-use crate::data::coverage::{Coverage, PeriodKind, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Stretch, Window};
 use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
@@ -188,7 +190,7 @@ impl State {
         (found, rest, read)
     }
 
-    /// The periods of a run that needed some work (STALE-2).
+    /// The periods of a run that needed some work (STALE-2). Its merged rows have their instants, and so has the coverage.
     ///
     /// `post` has merged 01:00 and 02:00 into 03:00, and the input of 01:00 is repaired. A rerun of 03:00 would post that hour twice.
     fn needing(&self, run: &Run, work: LateWork) -> Window {
@@ -196,7 +198,13 @@ impl State {
         if self.is_before_11() || schedule.definition.liveness.owes == Owes::Latest {
             return window;
         }
-        let instants = self.period_ends_of(run);
+        let rows = self.rows_from(schedule.id, window.start.next()).take(READ_MAX);
+        let rows =
+            rows.take_while(|it| it.nominal_at < window.end).filter(|it| it.series() == Series::Timing);
+        let stored = schedule.coverage().into_iter().flat_map(|it| it.stretches.iter().chain(&it.undecided));
+        let periods = stored.filter(|it| it.kind.has_periods()).filter_map(|it| it.ending_in(window));
+        let listed = periods.flat_map(Stretch::periods).take(READ_MAX).map(|period| period.end);
+        let instants: BTreeSet<_> = rows.map(|it| it.nominal_at).chain(listed).chain([window.end]).collect();
         let start =
             instants.range(..=work.start_at).rfind(|at| **at < window.end).map_or(window.start, |at| *at);
         let later = || instants.range(start.next()..).copied();

@@ -182,13 +182,17 @@ impl State {
     /// `lyon` is off the list from Monday on, and a person runs its Tuesday by hand. A new `lyon` would owe that day again.
     pub(super) fn is_needed_for_return(&self, item: &Schedule) -> bool {
         let group = &self.slots[&self.declared(item.id)].schedule;
-        let Some(left_at) = item.item().and_then(|name| group.rare().departed.get(name)) else {
-            return false;
-        };
+        let Some(left_at) = self.left_at(item) else { return false };
         let periods = self.periods_alone(item.id);
-        let mut absence = periods.spans(Window::new(*left_at, item.handed_until));
+        let mut absence = periods.spans(Window::new(left_at, item.handed_until));
         self.may_make_up_pause(item)
             || (self.owes_gaps(group) && absence.any(|span| span.kind != PeriodKind::Cancelled))
+    }
+
+    /// The end of the last window that a departed item had on its list, while its group remembers that.
+    pub(crate) fn left_at(&self, item: &Schedule) -> Option<UnixMillis> {
+        let name = item.item()?;
+        self.slots[&self.declared(item.id)].schedule.rare().departed.get(name).copied()
     }
 
     /// The time that a name owes if it returns to a group now.

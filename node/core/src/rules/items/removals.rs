@@ -230,6 +230,11 @@ impl State {
         self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty()
     }
 
+    /// Reports whether an item was paused alone and is removed, so that only its return would make it owe that pause.
+    pub(crate) fn gives_up_pause(&self, item: &Schedule) -> bool {
+        item.is_removed() && item.definition.liveness.owes == Owes::Each && !self.waits_for_resume(item.id)
+    }
+
     /// The items on the list or the roster of a group, without the removed ones that are kept.
     pub fn listed_items_of<'a>(
         &'a self,

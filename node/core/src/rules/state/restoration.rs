@@ -25,7 +25,7 @@ use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillState, BackfillVerb};
 use crate::data::command::FireTally;
-use crate::data::coverage::{PeriodKind, Window};
+use crate::data::coverage::{PeriodKind, Window, cut_out};
 use crate::data::feature::{Feature, OLDEST_FEATURE_LEVEL};
 use crate::data::ids::{BackfillId, LogPosition, ScheduleId, UnixMillis};
 use crate::data::object::ObjectName;
@@ -204,7 +204,17 @@ impl Step<'_> {
             let open: Vec<_> = self.state.active_runs(id).map(|run| run.id).collect();
             open.into_iter().for_each(|run| self.note_shared_rerun(run));
             self.book_as_restored(id, &[Window::ALL], PeriodKind::is_failed_or_missed);
-            self.rebook(id, &[Window::ALL], |kind| match kind {
+            // The time since its removal is no work of an item. Its return puts that time in doubt (EACH-9).
+            let left_at =
+                self.state.left_at(&self.state.slots[&id].schedule).filter(|_| !self.state.is_before_11());
+            let mut listed = vec![Window::ALL];
+            if let Some(left_at) = left_at {
+                let absence = Window::new(left_at, Window::ALL.end);
+                let cancelled =
+                    self.state.stored_periods(id).parts(absence, |kind| kind == PeriodKind::Cancelled);
+                cancelled.into_iter().for_each(|it| cut_out(&mut listed, it));
+            }
+            self.rebook(id, &listed, |kind| match kind {
                 PeriodKind::Paused
                 | PeriodKind::Frozen
                 | PeriodKind::Cancelled
