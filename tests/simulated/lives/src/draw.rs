@@ -283,7 +283,7 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
     acts
 }
 
-/// Adds a pause that lasts over a restore, and hasty acts in it. Single draws meet like that in fewer than one of a million lives.
+/// Adds a pause that lasts over a restore, and hasty acts in it. Single draws hardly ever meet like that.
 fn add_restored_pause(chance: &mut Chance, acts: &mut Vec<Act>, count: usize) {
     let place = chance.within(0..count as u64) as usize;
     if chance.one_in(2) {

@@ -204,6 +204,16 @@ fn lives_that_remove_an_item_beside_a_pause() {
 }
 
 #[test]
+fn a_life_whose_time_in_doubt_has_the_work_of_a_deleted_item() {
+    check_both(&[163_079_257]);
+}
+
+#[test]
+fn lives_that_remove_an_item_during_a_hand_over() {
+    check_both(&[164_121_945, 165_098_393, 165_123_033, 165_224_761]);
+}
+
+#[test]
 fn a_life_whose_merged_run_meets_an_excused_trigger() {
     check_both(&[140_012_253]);
 }

@@ -67,11 +67,7 @@ impl Step<'_> {
 
     /// Puts the absence of departed items in doubt where another scheduler has had their group (THEIRS-1).
     pub(super) fn doubt_absence(&mut self, id: ScheduleId, theirs: Window) {
-        self.rebook_absences(id, theirs, |kind| match kind {
-            PeriodKind::Paused => PeriodKind::PossiblyDone,
-            PeriodKind::Missed => PeriodKind::PossiblyDoneAndOwed,
-            other => other,
-        });
+        self.rebook_absences(id, theirs, in_doubt);
     }
 
     fn rebook_absences(&mut self, id: ScheduleId, window: Window, change: fn(PeriodKind) -> PeriodKind) {
@@ -91,6 +87,8 @@ impl Step<'_> {
             let own = self.state.slots[&id].schedule.pause.as_ref();
             let unpaused = Window::new(Window::ALL.start, own.map_or(Window::ALL.end, |it| it.paused_at));
             rebook(&mut kept, pause.own_time().within(unpaused), without_pause);
+            let theirs = Window::new(pause.own_time().end, Window::ALL.end);
+            rebook(&mut kept, theirs.within(unpaused), |kind| without_pause(in_doubt(kind)));
         }
         let periods: Vec<_> =
             kept.iter().flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
@@ -157,6 +155,15 @@ fn without_pause(kind: PeriodKind) -> PeriodKind {
     match kind {
         PeriodKind::Paused => PeriodKind::Missed,
         PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
+        other => other,
+    }
+}
+
+/// The kind that a period of an absence has if another scheduler may have done it.
+fn in_doubt(kind: PeriodKind) -> PeriodKind {
+    match kind {
+        PeriodKind::Paused => PeriodKind::PossiblyDone,
+        PeriodKind::Missed => PeriodKind::PossiblyDoneAndOwed,
         other => other,
     }
 }

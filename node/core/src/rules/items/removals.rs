@@ -227,7 +227,13 @@ impl State {
 
     /// Reports whether an item has periods in the pause of its group. A person who pauses and removes one item gives its periods up.
     fn waits_for_resume(&self, id: ScheduleId) -> bool {
-        self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty()
+        let item = &self.slots[&id].schedule;
+        // Only the resume says since when the time of a hand-over is Belfry's.
+        let is_handed_over = item.pause.as_ref().is_some_and(|it| !it.is_plain() && it.skipped > 0)
+            && item.definition.liveness.owes != Owes::Latest
+            && !self.is_before_11();
+        self.slots[&self.declared(id)].schedule.pause.is_some()
+            && (is_handed_over || !self.paused_work(id).is_empty())
     }
 
     /// Reports whether an item was paused alone and is removed, so that only its return would make it owe that pause.

@@ -112,7 +112,7 @@ impl Life {
                 .periods(schedule.id)
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
             if self.ordinary.is_none() || !is_restored {
-                for part in parts {
+                for part in parts.into_iter().flat_map(|part| self.split_by_work(name, part)) {
                     // An ordinary job needs no run for the second instant of a period, or for a pause.
                     let is_needless = |it: &Ordinary| is_moved(part) || it.effects.is_given_up(name, part);
                     // A repair knows only the periods that were owed at the restore.
@@ -144,6 +144,17 @@ impl Life {
         lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line).map(drop)))?;
         confirmed.into_iter().for_each(|(name, part)| self.effects().confirm(&name, part));
         Ok(())
+    }
+
+    /// Divides some time between the periods whose work is there and the others. The step says to run only the rest.
+    fn split_by_work(&self, name: &str, time: Window) -> Vec<Window> {
+        let Some(Ordinary { effects, .. }) = &self.ordinary else { return vec![time] };
+        let millis = |at: u64| UnixMillis(at as i64 * 1000);
+        let is_done = |at: u64| effects.is_all_done(name, Window::new(millis(at - 1), millis(at)));
+        let pairs = instants_in(time).zip(instants_in(time).skip(1));
+        let borders = pairs.filter(|(at, next)| is_done(*at) != is_done(*next)).map(|(at, _)| millis(at));
+        let borders: Vec<_> = [time.start].into_iter().chain(borders).chain([time.end]).collect();
+        borders.array_windows().map(|[start, end]| Window::new(*start, *end)).collect()
     }
 
     pub(super) fn has_worked(&self, run: RunId) -> bool {
