@@ -210,18 +210,26 @@ impl Undecided {
 mod tests {
     use super::*;
 
-    fn repairs_of(fate: Fate, missed: u64) -> Vec<pb::Step> {
-        let undecided = Undecided {
+    fn undecided(fate: Fate, missed: u64) -> Undecided {
+        Undecided {
             schedule: "namespaces/default/schedules/pay".into(),
             counts: [(fate, 3)].into(),
             missed,
             followers: String::new(),
+            paused: None,
             of_doubt: None,
             may_be_more: false,
             first: UnixMillis(1000),
             last: UnixMillis(3000),
-        };
-        undecided.steps().into_iter().filter(|step| step.command.starts_with("belfry repair")).collect()
+        }
+    }
+
+    fn repairs_of(fate: Fate, missed: u64) -> Vec<pb::Step> {
+        undecided(fate, missed)
+            .steps()
+            .into_iter()
+            .filter(|step| step.command.starts_with("belfry repair"))
+            .collect()
     }
 
     #[test]
@@ -233,6 +241,14 @@ mod tests {
     #[test]
     fn time_without_details_gets_no_repair_that_would_leave_it_out() {
         assert_eq!(repairs_of(Fate::Untold, 0), []);
+    }
+
+    #[test]
+    fn the_backfill_of_a_pause_leaves_out_older_time_in_doubt() {
+        let paused = Some((UnixMillis(2000), UnixMillis(3000)));
+        let steps = Undecided { paused, ..undecided(Fate::Untold, 0) }.steps();
+        let backfill = steps.iter().find(|step| step.text.contains("those of the pause")).unwrap();
+        assert!(backfill.command.contains("--from 1970-01-01T00:00:02Z"), "{}", backfill.command);
     }
 
     #[test]
