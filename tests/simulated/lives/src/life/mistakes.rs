@@ -59,7 +59,7 @@ impl Life {
                 && self.named(act.schedule).is_some_and(|group| group.pause.is_none())
                 && self.named(&format!("{}@{item}", act.schedule)).is_none()
             {
-                self.effects().end_pause(&format!("{}@{item}", act.schedule));
+                self.effects().give_up_pause(&format!("{}@{item}", act.schedule));
             }
         }
         Ok(())
