@@ -200,7 +200,7 @@ fn a_life_that_triggers_a_paused_period_after_a_restore() {
 
 #[test]
 fn lives_that_remove_an_item_beside_a_pause() {
-    check_both(&[160_067_513, 161_032_665, 180_171_065]);
+    check_both(&[160_067_513, 161_032_665, 180_171_065, 180_790_329]);
 }
 
 #[test]

@@ -232,6 +232,13 @@ impl Step<'_> {
         self.owe_pause(id, pause);
         if self.state.slots[&id].schedule.is_group() && !self.state.is_before_11() {
             self.owe_paused_absence(id, pause.own_time());
+            // A removed item has stayed for this moment. A hold of its own would hide its periods until it is deleted (EACH-7).
+            let items = self.state.items_under(&self.state.slots[&id].schedule);
+            let held = items.filter(|it| it.is_removed() && it.pause.is_some()).map(|it| it.id);
+            for item in held.collect::<Vec<_>>() {
+                self.owe_pause(item, pause);
+                self.reconcile(item);
+            }
         }
     }
 
