@@ -234,9 +234,10 @@ impl Step<'_> {
             self.owe_paused_absence(id, pause.own_time());
             // A removed item has stayed for this moment. A hold of its own would hide its periods until it is deleted (EACH-7).
             let items = self.state.items_under(&self.state.slots[&id].schedule);
-            let held = items.filter(|it| it.is_removed() && it.pause.is_some()).map(|it| it.id);
-            for item in held.collect::<Vec<_>>() {
-                self.owe_pause(item, pause);
+            let held = items.filter(|it| it.is_removed()).filter_map(|it| Some((it.id, it.pause.clone()?)));
+            for (item, own) in held.collect::<Vec<_>>() {
+                let paused_at = own.paused_at.min(pause.paused_at);
+                self.owe_pause(item, &Pause { paused_at, ..pause.clone() });
                 self.reconcile(item);
             }
         }

@@ -205,10 +205,10 @@ impl Step<'_> {
             open.into_iter().for_each(|run| self.note_shared_rerun(run));
             self.book_as_restored(id, &[Window::ALL], PeriodKind::is_failed_or_missed);
             // The time since its removal is no work of an item. Its return puts that time in doubt (EACH-9).
-            let left_at =
-                self.state.left_at(&self.state.slots[&id].schedule).filter(|_| !self.state.is_before_11());
             let mut listed = vec![Window::ALL];
-            if let Some(left_at) = left_at {
+            if !self.state.is_before_11()
+                && let Some(left_at) = self.state.left_at(&self.state.slots[&id].schedule)
+            {
                 let absence = Window::new(left_at, Window::ALL.end);
                 let cancelled =
                     self.state.stored_periods(id).parts(absence, |kind| kind == PeriodKind::Cancelled);
