@@ -19,7 +19,7 @@ if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
 limit=80m
 preparation_limit=80m
 failure_lines=60
-steps=() groups=() lanes=() planned=()
+steps=() groups=() planned=()
 declare -A kind_of command_of files_of needs_of steps_of reason_of
 
 is_among() { [[ " ${*:2} " = *" $1 "* ]]; }
@@ -103,20 +103,18 @@ lane() {
         run "${@:2}"
     } </dev/null >"$work/$2.log" 2>&1 &
     set +m
-    lanes+=($!)
 }
 
 join_lanes() {
-    local lane log
-    for lane in "${lanes[@]}"; do wait "$lane"; done
-    lanes=()
+    local log
+    # Not by pid: a long gate uses the pid of an ended lane again, and the shell then forgets the lane.
+    wait
     for log in "$work"/*.log; do [ ! -e "$log" ] || { cat "$log" && rm "$log"; }; done
 }
 
 finish() {
     local status=$? lane name
-    for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null || true; done
-    lanes=()
+    for lane in $(jobs -pr); do kill -- "-$lane" 2>/dev/null || true; done
     join_lanes
     # A log that is cut to its end must still show the cause.
     awk '$NF == "FAILED" { print $1 }' "$work/ran" | while read -r name; do
