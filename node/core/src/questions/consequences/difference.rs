@@ -149,20 +149,15 @@ impl Difference<'_> {
         add(Fate::Excuses, not_needed.into_iter().fold(wanted, cut_out), &is_given_up);
         add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_owed()), &PeriodKind::is_owed);
         // Merged and paused periods keep their kinds, and nobody is asked about them any more.
-        let mut dropped = Vec::new();
         if schedule.is_deleted() {
             let listed = self.without.undecided(schedule.id).into_iter().filter(|(_, now)| !now.is_owed());
-            dropped.extend(listed.map(|(span, _)| span));
-        }
-        let was_listed = self.without.schedule(schedule.id).is_some_and(|it| !it.is_removed());
-        if schedule.is_deleted() || (was_listed && self.with.gives_up_pause(schedule)) {
+            let listed: Vec<_> = listed.map(|(span, _)| span).collect();
             let mut paused = self.without.paused_work(schedule.id);
-            paused.retain(|span| !dropped.iter().any(|it| it.window().shares_work(span.window())));
-            dropped.append(&mut paused);
-        }
-        for span in dropped {
-            let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
-            self.found.add(Fate::Excuses, &schedule.key, work);
+            paused.retain(|span| !listed.iter().any(|it| it.window().shares_work(span.window())));
+            for span in listed.into_iter().chain(paused) {
+                let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
+                self.found.add(Fate::Excuses, &schedule.key, work);
+            }
         }
     }
 }

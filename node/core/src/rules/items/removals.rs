@@ -37,16 +37,12 @@ impl Step<'_> {
         }
         self.schedule_mut(id).change_rare(|rare| rare.is_removed = true);
         self.cancel_backfills(id);
+        // Its pause skips nothing more, and no resume may come (HOLD-2).
+        if let Some(pause) = self.state.slots[&id].schedule.pause.clone() {
+            self.owe_pause(id, &pause);
+        }
         if self.state.retires_on_removal(&self.state.slots[&id].schedule) {
             return self.begin_retirement(id);
-        }
-        // No resume will come for an item that was paused alone. The edit has named no period as dropped, because the item stays.
-        let item = &self.state.slots[&id].schedule;
-        if item.definition.liveness.owes == Owes::Unstated
-            && self.state.slots[&self.state.declared(id)].schedule.pause.is_none()
-            && let Some(pause) = item.pause.clone()
-        {
-            self.owe_pause(id, &pause);
         }
         for run in self.rows_to_cancel(id) {
             let row = &self.state.runs[&run];
@@ -212,7 +208,7 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, undecided, in the pause of its group, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, paused, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
@@ -225,20 +221,15 @@ impl State {
             || runs.any(|run| !run.window().is_empty())
     }
 
-    /// Reports whether an item has periods in the pause of its group. A person who pauses and removes one item gives its periods up.
+    /// Reports whether an item has periods that its pause has yet to leave owed or undecided. A removal does that, as a resume does.
     fn waits_for_resume(&self, id: ScheduleId) -> bool {
         let item = &self.slots[&id].schedule;
         // Only the resume says since when the time of a hand-over is Belfry's.
         let is_handed_over = item.pause.as_ref().is_some_and(|it| !it.is_plain() && it.skipped > 0)
+            && self.slots[&self.declared(id)].schedule.pause.is_some()
             && item.definition.liveness.owes != Owes::Latest
             && !self.is_before_11();
-        self.slots[&self.declared(id)].schedule.pause.is_some()
-            && (is_handed_over || !self.paused_work(id).is_empty())
-    }
-
-    /// Reports whether an item was paused alone and is removed, so that only its return would make it owe that pause.
-    pub(crate) fn gives_up_pause(&self, item: &Schedule) -> bool {
-        item.is_removed() && item.definition.liveness.owes == Owes::Each && !self.waits_for_resume(item.id)
+        is_handed_over || (!item.is_removed() && !self.paused_work(id).is_empty())
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.

@@ -1,7 +1,7 @@
 //! Pauses: holds are set and lifted, and a resume makes up for the pause.
 //!
 //! - HOLD-1: a schedule is paused while any of its holds lasts. A hold is changed only by its own actor and reason.
-//! - HOLD-2: when the last hold of a person ends, its periods become owed or undecided, unless a resume says otherwise.
+//! - HOLD-2: when the last hold of a person ends, or its item is removed, its periods become owed or undecided, unless a resume says otherwise.
 
 use arcstr::ArcStr;
 
@@ -232,14 +232,6 @@ impl Step<'_> {
         self.owe_pause(id, pause);
         if self.state.slots[&id].schedule.is_group() && !self.state.is_before_11() {
             self.owe_paused_absence(id, pause.own_time());
-            // A removed item has stayed for this moment. A hold of its own would hide its periods until it is deleted (EACH-7).
-            let items = self.state.items_under(&self.state.slots[&id].schedule);
-            let held = items.filter(|it| it.is_removed()).filter_map(|it| Some((it.id, it.pause.clone()?)));
-            for (item, own) in held.collect::<Vec<_>>() {
-                let paused_at = own.paused_at.min(pause.paused_at);
-                self.owe_pause(item, &Pause { paused_at, ..pause.clone() });
-                self.reconcile(item);
-            }
         }
     }
 

@@ -53,14 +53,6 @@ impl Life {
         if self.files[act.schedule][change.0] == change.1 {
             self.mistakes().insert(act.schedule, Mistake { at, level, item });
             self.accept_deleted_items();
-            // A person who pauses and removes one item gives its periods up.
-            if let Some(item) = item
-                && (!self.files[act.schedule].contains_key("owes-each") || level < Feature::Periods.level())
-                && self.named(act.schedule).is_some_and(|group| group.pause.is_none())
-                && self.named(&format!("{}@{item}", act.schedule)).is_none()
-            {
-                self.effects().give_up_pause(&format!("{}@{item}", act.schedule));
-            }
         }
         Ok(())
     }

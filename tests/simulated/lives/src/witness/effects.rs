@@ -151,12 +151,6 @@ impl Effects {
         self.periods.iter_mut().filter(|((own, _), _)| own == name).for_each(|(_, it)| it.is_paused = false);
     }
 
-    /// Excuses the periods of the present pause of an item, also those that another hold had before.
-    pub(crate) fn give_up_pause(&mut self, name: &str) {
-        let paused = self.periods.iter_mut().filter(|((own, _), it)| own == name && it.is_paused);
-        paused.for_each(|(_, it)| (it.is_paused, it.is_excused) = (false, true));
-    }
-
     /// Notes that an instant has got its row only when an edit was undone. The pause that has skipped it may be over.
     pub(crate) fn leave_out(&mut self, name: &str, at: u64, is_in_present_pause: bool) {
         let period = self.period(name, at);
