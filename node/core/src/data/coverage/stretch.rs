@@ -128,6 +128,15 @@ impl PeriodKind {
         !self.is_possibly_done() && !matches!(self, PeriodKind::Before | PeriodKind::Done)
     }
 
+    /// The kind of a skipped period if another scheduler may have done it.
+    pub(crate) fn left_to_others(self) -> PeriodKind {
+        match self {
+            PeriodKind::Paused => PeriodKind::PossiblyDone,
+            PeriodKind::Missed => PeriodKind::PossiblyDoneAndOwed,
+            other => other,
+        }
+    }
+
     /// The kind after a dismissal, if that changes it.
     pub(crate) fn dismissed(self) -> Option<PeriodKind> {
         self.is_owed().then_some(if self.is_failed_or_missed() {

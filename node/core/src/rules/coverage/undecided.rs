@@ -118,6 +118,14 @@ impl Step<'_> {
         self.state.leave_undecided(id, &undecided);
     }
 
+    /// Makes the periods of its present pause owed for a removed item, which may get neither a resume nor a next run (HOLD-2).
+    pub(crate) fn owe_paused_work(&mut self, id: ScheduleId) {
+        for periods in self.state.paused_work(id) {
+            self.owe_after_all(id, periods, periods.kind);
+            self.note_missed(id, &[periods.window()]);
+        }
+    }
+
     /// Makes the undecided periods of past pauses owed, here and downstream, before a restore puts them in doubt.
     ///
     /// The former cluster may have made up for the pause of `extract`, and not yet for that of `load`.
@@ -225,11 +233,10 @@ impl State {
         self.listed(id, &periods, |now| is_merged_or_paused(now.kind) || periods.is_overtaken(now))
     }
 
-    /// The periods that the present pause of a schedule has skipped, and that its end will leave owed or undecided.
+    /// The periods that the present pause of a schedule has skipped, and that still matter after its end.
     pub(crate) fn paused_work(&self, id: ScheduleId) -> Vec<Stretch> {
         let Schedule { pause, definition, deletion, .. } = &self.slots[&id].schedule;
-        let counts =
-            definition.liveness.owes != Owes::Latest && !definition.covers_failures() && !self.is_before_11();
+        let counts = definition.liveness.owes != Owes::Latest && !self.is_before_11();
         let Some(pause) = pause.as_ref().filter(|_| counts && deletion.is_none()) else { return Vec::new() };
         self.stored_periods(id)
             .ending_in(pause.own_time())

@@ -67,7 +67,7 @@ impl Step<'_> {
 
     /// Puts the absence of departed items in doubt where another scheduler has had their group (THEIRS-1).
     pub(super) fn doubt_absence(&mut self, id: ScheduleId, theirs: Window) {
-        self.rebook_absences(id, theirs, in_doubt);
+        self.rebook_absences(id, theirs, PeriodKind::left_to_others);
     }
 
     fn rebook_absences(&mut self, id: ScheduleId, window: Window, change: fn(PeriodKind) -> PeriodKind) {
@@ -88,7 +88,7 @@ impl Step<'_> {
             let unpaused = Window::new(Window::ALL.start, own.map_or(Window::ALL.end, |it| it.paused_at));
             rebook(&mut kept, pause.own_time().within(unpaused), without_pause);
             let theirs = Window::new(pause.own_time().end, Window::ALL.end);
-            rebook(&mut kept, theirs.within(unpaused), |kind| without_pause(in_doubt(kind)));
+            rebook(&mut kept, theirs.within(unpaused), |kind| without_pause(kind.left_to_others()));
         }
         let periods: Vec<_> =
             kept.iter().flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
@@ -155,15 +155,6 @@ fn without_pause(kind: PeriodKind) -> PeriodKind {
     match kind {
         PeriodKind::Paused => PeriodKind::Missed,
         PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
-        other => other,
-    }
-}
-
-/// The kind that a period of an absence has if another scheduler may have done it.
-fn in_doubt(kind: PeriodKind) -> PeriodKind {
-    match kind {
-        PeriodKind::Paused => PeriodKind::PossiblyDone,
-        PeriodKind::Missed => PeriodKind::PossiblyDoneAndOwed,
         other => other,
     }
 }

@@ -37,10 +37,7 @@ impl Step<'_> {
         }
         self.schedule_mut(id).change_rare(|rare| rare.is_removed = true);
         self.cancel_backfills(id);
-        // Its pause skips nothing more, and no resume may come (HOLD-2).
-        if let Some(pause) = self.state.slots[&id].schedule.pause.clone() {
-            self.owe_pause(id, &pause);
-        }
+        self.owe_paused_work(id);
         if self.state.retires_on_removal(&self.state.slots[&id].schedule) {
             return self.begin_retirement(id);
         }
@@ -221,7 +218,7 @@ impl State {
             || runs.any(|run| !run.window().is_empty())
     }
 
-    /// Reports whether an item has periods that its pause has yet to leave owed or undecided. A removal does that, as a resume does.
+    /// Reports whether an item has periods that its pause has skipped, and that no resume or removal has made owed yet.
     fn waits_for_resume(&self, id: ScheduleId) -> bool {
         let item = &self.slots[&id].schedule;
         // Only the resume says since when the time of a hand-over is Belfry's.

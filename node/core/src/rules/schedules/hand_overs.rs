@@ -12,15 +12,20 @@ use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Marks paused periods as possibly done if their nominal times lie in a window (THEIRS-1).
+    /// Marks paused and missed periods as possibly done if their nominal times lie in a window (THEIRS-1).
     pub(super) fn leave_to_other_scheduler(&mut self, id: ScheduleId, window: Window) {
         if window.is_empty() {
             return;
         }
+        // A removed item has owed its paused periods since before this resume.
+        let is_former = self.state.is_before_11();
+        let in_doubt = |kind: PeriodKind| {
+            Some(kind.left_to_others()).filter(|it| *it != kind && !(is_former && kind == PeriodKind::Missed))
+        };
         let periods = self.state.periods_alone(id);
-        let paused = periods.ending_in(window).filter(|span| span.kind == PeriodKind::Paused);
-        let windows: Vec<_> = paused.map(|span| span.window()).collect();
-        self.rebook(id, &windows, |kind| (kind == PeriodKind::Paused).then_some(PeriodKind::PossiblyDone));
+        let skipped = periods.ending_in(window).filter(|span| in_doubt(span.kind).is_some());
+        let windows: Vec<_> = skipped.map(|span| span.window()).collect();
+        self.rebook(id, &windows, in_doubt);
     }
 
     /// Notes the end of the trials, if a resume has lifted the hold of an import from the `former` pause.

@@ -1,7 +1,8 @@
 //! Pauses: holds are set and lifted, and a resume makes up for the pause.
 //!
 //! - HOLD-1: a schedule is paused while any of its holds lasts. A hold is changed only by its own actor and reason.
-//! - HOLD-2: when the last hold of a person ends, or its item is removed, its periods become owed or undecided, unless a resume says otherwise.
+//! - HOLD-2: when the last hold of a person ends, its periods become owed or undecided, unless a resume says otherwise.
+//!   A removed item owes them at once.
 
 use arcstr::ArcStr;
 
@@ -71,6 +72,9 @@ impl Step<'_> {
                 self.schedule_mut(id);
                 if left.is_plain() && !self.state.is_before_11() {
                     self.leave_to_other_scheduler(id, Window::new(pause.own_time().end, Window::ALL.end));
+                    if !pause.is_plain() && self.state.slots[&id].schedule.is_removed() {
+                        self.owe_paused_work(id);
+                    }
                 }
                 if missed == ResumeMissed::Owe && left.without_automatic_holds().is_none() {
                     self.leave_owed(id, &pause);
