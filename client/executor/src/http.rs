@@ -24,7 +24,7 @@ use belfry_sdk::pb;
 use bytes::Bytes;
 use prost::Message as _;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, TRANSFER_ENCODING};
-use reqwest::{Client, ClientBuilder, Method, NoProxy, Proxy, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Response, StatusCode, Url};
 use tokio::time::{sleep, timeout};
 use tower::util::MapFutureLayer;
 
@@ -40,8 +40,6 @@ const STANDARD_METHODS: [Method; 7] =
     [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS];
 /// The wait for the body ends this long before the attempt timeout, so that the status is reported in time.
 pub(crate) const BODY_MARGIN: Duration = Duration::from_millis(100);
-/// Destinations without a proxy. A proxy would look for them on its own machine.
-const THIS_MACHINE: &str = "localhost,127.0.0.0/8,::1";
 /// The parent of the spans that the server makes, as the W3C defines it. A header of that name in the target wins.
 pub(crate) const TRACE_PARENT: &str = "traceparent";
 /// The header by which payment APIs and others recognise a repeated request.
@@ -65,14 +63,7 @@ impl HttpHandler {
     }
 
     fn in_environment(variable: impl Fn(&str) -> Option<String>) -> Self {
-        // An error means that the process has chosen a provider already.
-        #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let proxies = proxies(variable);
-        let client = client_settings(&proxies).build().or_else(|error| {
-            tracing::warn!(cause = innermost(&error), "no certificate authorities: https requests will fail");
-            client_settings(&proxies).tls_certs_only([]).build()
-        });
+        let client = belfry_http::client(|| client_settings(&variable));
         Self { client: client.map_err(|error| innermost(&error)), secrets: None }
     }
 
@@ -182,39 +173,11 @@ impl Handler for HttpHandler {
     }
 }
 
-/// Makes a proxy from its address.
-type MakeProxy = fn(String) -> reqwest::Result<Proxy>;
-
-/// The proxies in the environment. Their variables may be in capitals or small letters. This machine itself
-/// is reached without one.
-fn proxies(variable: impl Fn(&str) -> Option<String>) -> Vec<Proxy> {
-    let read = |name: &str| variable(name).or_else(|| variable(&name.to_lowercase()));
-    let direct = NoProxy::from_string(&format!("{THIS_MACHINE},{}", read("NO_PROXY").unwrap_or_default()));
-    let kinds: [(&str, MakeProxy); 3] =
-        [("HTTP_PROXY", Proxy::http), ("HTTPS_PROXY", Proxy::https), ("ALL_PROXY", Proxy::all)];
-    let proxy = |(name, through): (&str, MakeProxy)| {
-        let address = read(name).filter(|address| !address.is_empty())?;
-        match through(address) {
-            Ok(proxy) => Some(proxy.no_proxy(direct.clone())),
-            Err(error) => {
-                tracing::warn!(name, cause = innermost(&error), "not the address of a proxy: it is not used");
-                None
-            }
-        }
-    };
-    kinds.into_iter().filter_map(proxy).collect()
-}
-
-fn client_settings(proxies: &[Proxy]) -> ClientBuilder {
-    let settings = proxies.iter().cloned().fold(Client::builder().no_proxy(), ClientBuilder::proxy);
-    settings
+fn client_settings(variable: impl Fn(&str) -> Option<String>) -> ClientBuilder {
+    belfry_http::settings(variable)
         .connect_timeout(CONNECT_TIMEOUT)
         .connector_layer(MapFutureLayer::new(watched))
         .pool_max_idle_per_host(0)
-        .redirect(reqwest::redirect::Policy::none())
-        .retry(reqwest::retry::never())
-        .referer(false)
-        .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
 }
 
 /// The reason why a request cannot be made.

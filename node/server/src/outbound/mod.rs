@@ -7,7 +7,7 @@ pub(crate) mod post;
 use std::time::{Duration, SystemTime};
 
 pub(crate) use reqwest::Url;
-use reqwest::{Certificate, Client, ClientBuilder, NoProxy, Proxy, RequestBuilder, header};
+use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, header};
 
 use self::post::{Acceptance, Answer};
 
@@ -64,13 +64,9 @@ impl From<Answer> for Delivery {
     }
 }
 
-/// A client that trusts the certificate authorities of the system. Without any, only `http://` works.
+/// A client that trusts the certificate authorities of the system.
 pub(crate) fn client(timeout: Duration) -> Option<Client> {
-    let built = settings(timeout).build().or_else(|error| {
-        tracing::warn!(%error, "no certificate authorities: https requests will fail");
-        settings(timeout).tls_certs_only([]).build()
-    });
-    built
+    belfry_http::client(|| settings(timeout))
         .map_err(
             |error| tracing::error!(%error, "no HTTP client: channels, pings and issuers that use https are off"),
         )
@@ -78,30 +74,9 @@ pub(crate) fn client(timeout: Duration) -> Option<Client> {
 }
 
 fn settings(timeout: Duration) -> ClientBuilder {
-    // An error only means that the process has chosen a provider already.
-    #[allow(deprecated, reason = "ring is the only cryptography here: see Cargo.toml")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    proxies()
-        .fold(Client::builder().no_proxy(), ClientBuilder::proxy)
+    belfry_http::settings(|name| std::env::var(name).ok())
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .timeout(timeout)
-        .redirect(reqwest::redirect::Policy::none())
-        .retry(reqwest::retry::never())
-        .referer(false)
-        .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
-}
-
-/// The proxies in the environment. This machine is reached without one: a proxy would look on its own.
-fn proxies() -> impl Iterator<Item = Proxy> {
-    let read = |name: &str| {
-        let value = std::env::var(name).or_else(|_| std::env::var(name.to_lowercase()));
-        value.ok().filter(|value| !value.is_empty())
-    };
-    let others = read("NO_PROXY").unwrap_or_default();
-    let direct = NoProxy::from_string(&format!("localhost,127.0.0.0/8,::1,{others}"));
-    let (http, https) = (read("HTTP_PROXY").map(Proxy::http), read("HTTPS_PROXY").map(Proxy::https));
-    let all = [http, https, read("ALL_PROXY").map(Proxy::all)].into_iter().flatten();
-    all.flatten().map(move |proxy| proxy.no_proxy(direct.clone()))
 }
 
 /// A client for small documents. Its errors are for people. Clones share its connections.
