@@ -1,7 +1,6 @@
 //! Whole systems that need neither root nor a browser. All files are one program: it is linked once, and its tests run side by side.
 
 mod access;
-mod allocator;
 mod audit;
 mod business_days;
 mod chains;

@@ -1,29 +1,36 @@
 //! The allocator of the program.
 
-use std::env;
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
+use std::ffi::c_long;
+
+use mimalloc::sys::mi_option_purge_delay;
 
 /// The allocator of the system took a sixth of the CPU time of a storm. That of musl, which static binaries
 /// have, is slower still.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Milliseconds for which mimalloc keeps freed memory. Its default of a second adds 130 MiB to the peak of a full node.
-const PURGE_DELAY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "10");
+/// Milliseconds for which a small node keeps freed memory. mimalloc's default of a second adds 130 MiB to the peak of a full node.
+const SHORT_PURGE_DELAY: c_long = 10;
 /// A larger node has room for that. It keeps the default, which makes a storm a tenth faster.
 const SMALL_NODE_BYTES_MAX: u64 = 4 << 30;
 
-/// Starts a small node again in the same process, unless it has [`PURGE_DELAY`].
-///
-/// mimalloc reads that variable before `main`, and has no safe function that sets it.
-pub(crate) fn restart_with_short_purge_delay() {
-    if belfry_server::memory::bytes_max() > SMALL_NODE_BYTES_MAX {
-        return;
+/// Lets a node with little memory give freed pages back at once.
+pub(crate) fn fit_to_node(bytes_max: u64) {
+    if bytes_max <= SMALL_NODE_BYTES_MAX {
+        mimalloc::option_set(mi_option_purge_delay, SHORT_PURGE_DELAY);
     }
-    let ((variable, millis), mut words) = (PURGE_DELAY, env::args_os());
-    if let (None, Ok(program), Some(name)) = (env::var_os(variable), env::current_exe(), words.next()) {
-        // This returns only if it fails. The node then runs with the default.
-        let _failure = Command::new(program).arg0(name).args(words).env(variable, millis).exec();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_small_node_has_a_short_purge_delay() {
+        let delays = [5 << 30, 1 << 30].map(|bytes| {
+            fit_to_node(bytes);
+            mimalloc::option_get(mi_option_purge_delay)
+        });
+        assert_eq!(delays, [1000, 10]);
     }
 }

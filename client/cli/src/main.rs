@@ -42,7 +42,7 @@ fn main() -> ExitCode {
         Err(refusal) => return refused(&refusal),
     };
     if matches!(cli.command, args::Command::Node(_)) {
-        allocator::restart_with_short_purge_delay();
+        allocator::fit_to_node(belfry_server::memory::bytes_max());
     }
     let exit = match commands::run(cli) {
         Ok(()) => Exit::Ok.into(),
