@@ -54,14 +54,22 @@ fn of_system(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let mut least = total.split_whitespace().next()?.parse::<u64>().ok()?.saturating_mul(1024);
     for line in read(Path::new("/proc/self/cgroup")).unwrap_or_default().lines() {
-        let (root, group, file) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [_, "", group] => ("/sys/fs/cgroup", group, "memory.max"),
-            [_, "memory", group] => ("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes"),
+        let (root, group, files) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            // Above `memory.high` the node is throttled, which costs it its elections.
+            [_, "", group] => ("/sys/fs/cgroup", group, ["memory.max", "memory.high"]),
+            // `memory.stat` also has the limits of the groups that a container cannot see.
+            [_, "memory", group] => {
+                ("/sys/fs/cgroup/memory", group, ["memory.limit_in_bytes", "memory.stat"])
+            }
             _ => continue,
         };
         let groups = Path::new(group.trim_start_matches('/')).ancestors();
-        let limits =
-            groups.filter_map(|group| read(&Path::new(root).join(group).join(file))?.trim().parse().ok());
+        let paths = groups.flat_map(|group| files.map(|file| Path::new(root).join(group).join(file)));
+        let limits = paths.filter_map(|path| {
+            read(&path)?
+                .lines()
+                .find_map(|it| it.trim_start_matches("hierarchical_memory_limit ").parse().ok())
+        });
         least = limits.fold(least, u64::min);
     }
     Some(least)
@@ -91,5 +99,9 @@ mod tests {
         assert_eq!(check("0::/a/b\n", &nested), Some(500));
         let in_container = [("/sys/fs/cgroup/memory/memory.limit_in_bytes", "700\n")];
         assert_eq!(check("5:cpu:/docker/1\n4:memory:/docker/1\n", &in_container), Some(700));
+        let throttled = [("/sys/fs/cgroup/a/memory.max", "900\n"), ("/sys/fs/cgroup/a/memory.high", "600\n")];
+        assert_eq!(check("0::/a/b\n", &throttled), Some(600));
+        let above = [("/sys/fs/cgroup/memory/memory.stat", "cache 5\nhierarchical_memory_limit 400\n")];
+        assert_eq!(check("4:memory:/docker/1\n", &above), Some(400));
     }
 }

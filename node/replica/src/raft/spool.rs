@@ -62,7 +62,9 @@ impl Spool {
         let file = match &mut self.file {
             Some(file) => file,
             none => {
-                let file = File::options().read(true).write(true).create_new(true).open(&self.path)?;
+                // A crash before the removal leaves the file behind.
+                let file =
+                    File::options().read(true).write(true).create(true).truncate(true).open(&self.path)?;
                 fs::remove_file(&self.path)?;
                 none.insert(file)
             }
@@ -93,6 +95,17 @@ mod tests {
         spool.file.as_ref().unwrap().write_all_at(&[0], 0).unwrap();
         assert_eq!(spool.take(second).unwrap_err().kind(), io::ErrorKind::InvalidData);
         assert!(spool.take(first).unwrap() == blocks()[0] && spool.take(third).unwrap() == blocks()[2]);
+    }
+
+    #[test]
+    fn the_file_of_a_crash_is_used_and_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("spool"), "left").unwrap();
+        let mut spool = Spool::new(folder.path());
+        let spooled = blocks().map(|block| spool.put(block));
+        assert!(spool.bytes_in_memory <= IN_MEMORY_BYTES_MAX);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+        assert!(spooled.map(|spooled| spool.take(spooled).unwrap()) == blocks());
     }
 
     #[test]
