@@ -13,6 +13,7 @@ mod imports;
 mod items;
 mod jobs;
 mod ordinary_jobs;
+mod orphans;
 mod owner_commands;
 mod repair;
 mod requests;

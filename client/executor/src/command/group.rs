@@ -8,6 +8,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::time::sleep;
 
+use super::watchdog::Watchdog;
+
 /// First and longest wait between two looks at a group that is to end. Most groups are gone within
 /// milliseconds. Some tidy up first, and a delay of 100 ms is then hardly noticed.
 const LOOK_FIRST: Duration = Duration::from_millis(5);
@@ -19,6 +21,11 @@ pub(super) struct Group(Option<Pid>);
 impl Group {
     pub(super) fn led_by(child: Option<u32>) -> Self {
         Self(child.and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw))
+    }
+
+    /// Lets it die with this process (ORPHAN-1).
+    pub(super) fn tie_to_executor(&self) {
+        self.0.into_iter().for_each(|leader| Watchdog::lock().watch(leader));
     }
 
     pub(super) fn signal(&self, signal: Signal) {
@@ -49,13 +56,14 @@ impl Group {
 
     /// Leaves the group on its own. Its number may soon belong to another group.
     pub(super) fn release(&mut self) {
-        self.0 = None;
+        self.0.take().into_iter().for_each(|leader| Watchdog::lock().release(leader));
     }
 }
 
 impl Drop for Group {
     fn drop(&mut self) {
         self.signal(Signal::SIGKILL);
+        self.release();
     }
 }
 

@@ -8,7 +8,7 @@
 //! - one pipe for both of its outputs, so that the tail shows them in the order in which they were written.
 //!
 //! When a run is to end, its process group gets SIGTERM. The run is over when all its processes have ended.
-//! SIGKILL follows after the grace of a cancel, or 5 s after an attempt timeout or a shutdown.
+//! SIGKILL follows after the grace of a cancel, or 5 s after an attempt timeout or a shutdown. If the executor dies, its [`watchdog`] kills them.
 //!
 //! With a `user` the process gets that user's uid, gid, supplementary groups, HOME, USER, LOGNAME and SHELL.
 //! A working folder that begins with `~` lies in the home of the user that the command runs as.
@@ -26,6 +26,7 @@ mod process;
 mod start;
 mod taken_over;
 mod users;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

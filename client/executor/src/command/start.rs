@@ -12,13 +12,23 @@ use tokio::sync::oneshot;
 use super::child::{Child, Watch};
 use super::group::Group;
 use super::identity::Identity;
+use super::taken_over::TAKEN_FROM;
+use super::watchdog::Watchdog;
 
 /// Starts a command that leads a process group. If this fails, nothing was started.
 pub(super) async fn start(command: Command, identity: Option<&Identity>) -> io::Result<(Child, Group)> {
     let watch = Watch::new()?;
+    // A line of cron outlives a crash of cron, too.
+    let is_tied = !command.get_envs().any(|(name, value)| name == TAKEN_FROM && value.is_some());
+    if is_tied {
+        Watchdog::lock().start()?;
+    }
     let start = move || {
         let child = watch.start(command)?;
         let group = Group::led_by(child.id());
+        if is_tied {
+            group.tie_to_executor();
+        }
         Ok((child, group))
     };
     match identity.cloned() {
