@@ -355,11 +355,12 @@ async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows(
     };
 
     let flags = format!(
-        "--image box --volume {} --volume {} --volume cache:/cache --network shop --cpus 0.5 --workdir /new",
+        "--image box --volume {} --volume {} --volume cache:/cache --network shop --cpus 0.5 --workdir /new --env WORD=a='b'#c",
         at("in:/in:ro"),
         at("out:/out")
     );
     let work = "busybox cp /in/file /out; (> /in/file) || echo read-only >> /out/file; pwd >> /out/file
+        echo $WORD $BELFRY_SCHEDULE >> /out/file
         echo began; until [ -e /out/go ]; do sleep 0.05; done";
     let copy = run("copy", &flags, work).await;
     let format =
@@ -367,7 +368,7 @@ async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows(
     let look = format!("docker inspect --format '{format}' {}; > out/go", docker.at_work().await);
     assert_eq!(docker.shell(&look).await.unwrap(), "shop 67108864 500000000 3\n");
     assert_eq!(site.ended(&copy).await.state(), State::Succeeded);
-    assert_eq!(lines(Path::new(&at("out/file"))), ["order", "read-only", "/new"]);
+    assert_eq!(lines(Path::new(&at("out/file"))), ["order", "read-only", "/new", "a='b'#c copy"]);
 
     let hungry =
         run("hungry", "--image box --memory 16MiB", "exec busybox dd if=/dev/zero of=/x bs=32M count=1");

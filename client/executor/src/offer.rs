@@ -62,20 +62,23 @@ impl Offer {
         self.work_on_the_host()
     }
 
-    /// The kinds of work that could read the signing keys of another namespace than their own.
-    pub fn work_near_foreign_keys(&self) -> Vec<&'static str> {
-        if self.signed.is_none() || (self.namespaces.len() == 1 && self.foreign_keys().is_empty()) {
+    /// The kinds of work that could read the secrets or signing keys of another namespace than their own.
+    pub fn work_near_foreign_secrets(&self) -> Vec<&'static str> {
+        let has_none = self.signed.is_none() && self.secrets.is_none();
+        if has_none || (self.namespaces.len() == 1 && self.foreign_secrets().is_empty()) {
             return Vec::new();
         }
         self.work_on_the_host()
     }
 
-    /// The folders with signing keys of the namespaces that this executor does not serve.
-    pub fn foreign_keys(&self) -> Vec<PathBuf> {
+    /// The folders with secrets or signing keys of the namespaces that this executor does not serve.
+    pub fn foreign_secrets(&self) -> Vec<PathBuf> {
         if self.namespaces.is_empty() {
             return Vec::new();
         }
-        let folders = self.signed.iter().flat_map(SignedHandler::key_folders);
+        let tops =
+            self.signed.iter().map(SignedHandler::key_folder).chain(self.secrets.iter().map(Secrets::folder));
+        let folders = tops.flat_map(crate::secrets::namespace_folders);
         folders.filter(|folder| !self.namespaces.iter().any(|served| folder.ends_with(served))).collect()
     }
 
@@ -217,15 +220,19 @@ mod tests {
     }
 
     #[test]
-    fn signing_keys_share_a_host_with_the_work_of_one_namespace_at_most() {
+    fn secrets_and_signing_keys_share_a_host_with_the_work_of_one_namespace_at_most() {
+        check_foreign(|folder| Offer { signed: SignedHandler::new(folder).ok(), ..Offer::default() });
+        check_foreign(|folder| Offer { secrets: Secrets::new(folder).ok(), ..Offer::default() });
+    }
+
+    fn check_foreign(with_folder: impl Fn(&std::path::Path) -> Offer) {
         let folder = tempfile::tempdir().unwrap();
-        let mut offer =
-            Offer { signed: Some(SignedHandler::new(folder.path()).unwrap()), ..Offer::default() };
-        assert!(offer.work_near_foreign_keys().is_empty());
+        let mut offer = with_folder(folder.path());
+        assert!(offer.work_near_foreign_secrets().is_empty());
         offer.commands = Some(CommandHandler::new());
-        assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
+        assert_eq!(offer.work_near_foreign_secrets(), ["commands"]);
         offer.namespaces.push("shop".to_owned());
-        assert!(offer.work_near_foreign_keys().is_empty());
+        assert!(offer.work_near_foreign_secrets().is_empty());
         for namespace in ["shop", "billing", "..data", "empty"] {
             std::fs::create_dir(folder.path().join(namespace)).unwrap();
             if namespace != "empty" {
@@ -233,11 +240,11 @@ mod tests {
             }
         }
         assert_eq!(
-            (offer.work_near_foreign_keys(), offer.foreign_keys()),
+            (offer.work_near_foreign_secrets(), offer.foreign_secrets()),
             (vec!["commands"], vec![folder.path().join("billing")])
         );
         offer.namespaces.push("billing".to_owned());
-        assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
+        assert_eq!(offer.work_near_foreign_secrets(), ["commands"]);
     }
 
     #[belfry_limit::test]

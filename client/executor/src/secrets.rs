@@ -21,7 +21,7 @@ pub struct Secrets(Arc<Path>);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SecretError {
     #[error(
-        "the schedule needs the secret {name:?}, and this executor has none: start it with --secrets DIR"
+        "the schedule needs the secret {name:?}, and this executor has none: start it with --secrets DIR and --allow-namespace"
     )]
     NoFolder { name: String },
     #[error("{name:?} is not the name of a secret")]
@@ -36,6 +36,10 @@ impl Secrets {
         let folder = folder.into();
         std::fs::read_dir(&folder)?;
         Ok(Self(folder.into()))
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        &self.0
     }
 
     fn read(&self, namespace: &str, name: &str) -> Result<String, SecretError> {
@@ -53,6 +57,17 @@ pub(crate) fn file(folder: &Path, namespace: &str, name: &str) -> Option<PathBuf
         !text.is_empty() && !text.starts_with('.') && text.chars().all(fits)
     };
     (is_plain(namespace) && is_plain(name)).then(|| folder.join(namespace).join(name))
+}
+
+/// The subfolders that have files, one for each namespace. Those that begin with a dot belong to a mount of Kubernetes.
+pub(crate) fn namespace_folders(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let visible = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    let has_files =
+        |folder: &PathBuf| std::fs::read_dir(folder).is_ok_and(|mut files| files.next().is_some());
+    let mut folders: Vec<_> = visible.map(|entry| entry.path()).filter(has_files).collect();
+    folders.sort();
+    folders
 }
 
 /// Reads a text without the line break at its end, which editors add.

@@ -274,6 +274,8 @@ pub(crate) fn start_executor(
     };
     let label = |(key, value)| format!(" --label {}", quoted(&format!("{key}={value}")));
     let labels: String = labels.iter().map(label).collect();
+    // Commands could read the secrets of any other namespace.
+    let namespace = namespace.or(handler.ends_with("+secrets").then_some("NAMESPACE"));
     let only = namespace.map(|namespace| format!(" --allow-namespace {namespace}")).unwrap_or_default();
     let command = format!("belfry executor{flags} --pool {pool}{labels}{only}");
     act(Action::StartExecutor, pool, "Start an executor", command)

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use tokio::io::AsyncWriteExt as _;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -163,11 +164,12 @@ impl Engine {
     }
 
     /// Makes a container. Pulling its image may take any time, as long as the engine answers. Dropping the
-    /// future ends the call.
-    pub(super) async fn create(&self, arguments: &[String]) -> Result<(), EngineError> {
-        let arguments = std::iter::once("create").chain(arguments.iter().map(String::as_str));
+    /// future ends the call. `variables` is the text of an env file.
+    pub(super) async fn create(&self, arguments: &[String], variables: &str) -> Result<(), EngineError> {
+        let arguments =
+            ["create", "--env-file=/dev/stdin"].into_iter().chain(arguments.iter().map(String::as_str));
         let made = tokio::select! {
-            made = self.call(arguments, "create") => made,
+            made = self.call(arguments, "create", variables) => made,
             away = self.silence() => Err(away),
         };
         let refused = match made {
@@ -207,7 +209,7 @@ impl Engine {
     async fn list(&self, options: &[&str]) -> Result<String, EngineError> {
         let away = |words| EngineError::Away { program: self.program.clone(), words };
         let arguments = std::iter::once("ps").chain(options.iter().copied());
-        match timeout(CALL_MAX, self.call(arguments, "ps")).await {
+        match timeout(CALL_MAX, self.call(arguments, "ps", "")).await {
             Ok(Err(EngineError::Refused { words, .. })) => Err(away(words)),
             Ok(answer) => answer,
             Err(_) => Err(away(format!("{NO_ANSWER} {CALL_MAX:?}"))),
@@ -309,9 +311,16 @@ impl Engine {
         &self,
         arguments: impl IntoIterator<Item = &'a str>,
         call: &'static str,
+        input: &str,
     ) -> Result<String, EngineError> {
         let mut command = tokio::process::Command::from(quiet(&self.program));
-        let output = command.args(arguments).kill_on_drop(true).output().await;
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = command.args(arguments).kill_on_drop(true).spawn();
+        let mut child = child.map_err(|error| self.not_called(error))?;
+        let mut stdin = child.stdin.take().expect("it is piped");
+        // An engine that ends before it has read all tells why.
+        let feed = async move { drop(stdin.write_all(input.as_bytes()).await) };
+        let ((), output) = tokio::join!(feed, child.wait_with_output());
         let output = output.map_err(|error| self.not_called(error))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -330,7 +339,7 @@ impl Engine {
             call,
             words: format!("no answer within {CALL_MAX:?}"),
         };
-        timeout(CALL_MAX, self.call(arguments, call)).await.map_err(late)?
+        timeout(CALL_MAX, self.call(arguments, call, "")).await.map_err(late)?
     }
 }
 

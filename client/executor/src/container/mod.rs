@@ -205,7 +205,7 @@ impl ContainerHandler {
         };
         let container = self.containers.add(&self.engine, &wanted.name, run);
         let created = tokio::select! {
-            created = self.engine.create(&wanted.arguments) => created,
+            created = self.engine.create(&wanted.arguments, &wanted.variables) => created,
             // The engine may have made the container by now. It is removed.
             () = run.cancelled.cancelled() => return Ok(None),
         };
@@ -271,6 +271,7 @@ impl Handler for ContainerHandler {
                     }
                     ContainerError::Payload(_)
                     | ContainerError::Target { .. }
+                    | ContainerError::Variable { .. }
                     | ContainerError::NotAllowed(_)
                     | ContainerError::UserNotAllowed(_) => Outcome::failed(message).non_retryable(),
                 }
@@ -292,6 +293,14 @@ pub enum ContainerError {
         field: &'static str,
         /// The mistake and its fix.
         why: &'static str,
+    },
+    /// The engine cannot take a variable.
+    #[error(
+        "the variable {name:?} cannot go into a container: it needs a plain name and a value of one line, so encode the value or pass it as stdin"
+    )]
+    Variable {
+        /// Its name.
+        name: String,
     },
     /// The executor's host does not allow an option.
     #[error("{0}")]
@@ -321,6 +330,8 @@ struct Wanted {
     name: String,
     /// The arguments of `create`.
     arguments: Vec<String>,
+    /// The environment, as [`env_file`] writes it.
+    variables: String,
     stdin: Bytes,
 }
 
@@ -354,9 +365,10 @@ impl Wanted {
             format!("--label={}", label(run)),
         ];
         arguments.extend(options);
-        let given = command.environment.iter().map(|(name, value)| format!("--env={name}={value}"));
-        arguments.extend(given);
-        arguments.extend(run.variables().iter().map(|(name, value)| format!("--env={name}={value}")));
+        let of_run = run.variables();
+        let given = command.environment.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let variables =
+            env_file(given.chain(of_run.iter().map(|(name, value)| (name.as_ref(), value.as_str()))))?;
         let mut option = |name: &str, value: &str| {
             if !value.is_empty() {
                 arguments.push(format!("--{name}={value}"));
@@ -378,11 +390,26 @@ impl Wanted {
         } else {
             arguments.extend(["-c".to_owned(), command.shell]);
         }
-        if arguments.iter().any(|argument| argument.contains('\0')) {
+        if arguments.iter().chain([&variables]).any(|text| text.contains('\0')) {
             return wrong("the target", "contains a NUL byte: it cannot be passed to a process");
         }
-        Ok(Self { name, arguments, stdin: command.stdin })
+        Ok(Self { name, arguments, variables, stdin: command.stdin })
     }
+}
+
+/// Writes variables as the engine reads them from a file: one in each line, without quotes.
+///
+/// Every user of the host can read arguments. In the engine's own environment, `LD_PRELOAD` or `DOCKER_HOST` would steer the engine.
+fn env_file<'a>(variables: impl Iterator<Item = (&'a str, &'a str)>) -> Result<String, ContainerError> {
+    let line = |(name, value): (&str, &str)| {
+        let is_name = !name.is_empty()
+            && !name.starts_with('#')
+            && !name.contains(|sign: char| sign == '=' || sign.is_whitespace());
+        (is_name && !value.contains(['\n', '\r']))
+            .then(|| format!("{name}={value}\n"))
+            .ok_or_else(|| ContainerError::Variable { name: name.to_owned() })
+    };
+    variables.map(line).collect()
 }
 
 /// The name of a lease's container (CONTAINER-1). The idempotency key sets it apart from those of other
@@ -462,9 +489,8 @@ mod tests {
         pb::ContainerTarget { image: "backup:3".to_owned(), command: Some(command), ..Default::default() }
     }
 
-    fn behind_the_variables(target: pb::CommandTarget) -> Vec<String> {
-        let arguments = wanted(&container(target)).unwrap().arguments;
-        arguments.into_iter().filter(|argument| !argument.starts_with("--env=BELFRY_")).skip(3).collect()
+    fn behind_the_labels(target: pb::CommandTarget) -> Vec<String> {
+        wanted(&container(target)).unwrap().arguments.split_off(3)
     }
 
     #[test]
@@ -478,7 +504,6 @@ mod tests {
             ..Default::default()
         };
         let expected = [
-            "--env=A=b c",
             "--workdir=/srv",
             "--user=1000:1000",
             "--entrypoint=/bin/sh",
@@ -487,10 +512,23 @@ mod tests {
             "-c",
             "echo $A",
         ];
-        assert_eq!(behind_the_variables(shell), expected);
+        assert_eq!(behind_the_labels(shell), expected);
         let argv = pb::CommandTarget { argv: vec!["--full".to_owned()], ..Default::default() };
-        assert_eq!(behind_the_variables(argv), ["backup:3", "--full"]);
-        assert_eq!(behind_the_variables(pb::CommandTarget::default()), ["backup:3"]);
+        assert_eq!(behind_the_labels(argv), ["backup:3", "--full"]);
+        assert_eq!(behind_the_labels(pb::CommandTarget::default()), ["backup:3"]);
+    }
+
+    #[test]
+    fn variables_are_lines_of_a_file() {
+        let with = |name: &str, value: &str| {
+            let environment = [(name.to_owned(), value.to_owned())].into();
+            wanted(&container(pb::CommandTarget { environment, ..Default::default() })).map(|it| it.variables)
+        };
+        assert!(with("A", " 'b' = c").unwrap().starts_with("A= 'b' = c\nBELFRY_"));
+        // The engine would give the container the executor's own `TOKEN`.
+        for (name, value) in [("A", "b\nTOKEN"), ("A", "b\r"), ("TOKEN\nA", "b"), ("#A", "b"), ("", "b")] {
+            assert!(with(name, value).unwrap_err().contains("a value of one line"), "{name}={value}");
+        }
     }
 
     #[test]

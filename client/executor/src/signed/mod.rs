@@ -65,15 +65,8 @@ impl SignedHandler {
         Ok(Self { http: HttpHandler::new(), key_folder, secrets: None })
     }
 
-    /// The subfolders that have keys, one for each namespace. Those that begin with a dot belong to a mount of Kubernetes.
-    pub(crate) fn key_folders(&self) -> Vec<PathBuf> {
-        let entries = std::fs::read_dir(&self.key_folder).into_iter().flatten().flatten();
-        let visible = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-        let has_keys =
-            |folder: &PathBuf| std::fs::read_dir(folder).is_ok_and(|mut keys| keys.next().is_some());
-        let mut folders: Vec<_> = visible.map(|entry| entry.path()).filter(has_keys).collect();
-        folders.sort();
-        folders
+    pub(crate) fn key_folder(&self) -> &std::path::Path {
+        &self.key_folder
     }
 
     /// Gives requests the secrets that they name.

@@ -30,7 +30,7 @@ create)
     while [[ $1 == --* ]]; do
         case $1 in
         --name=*) name=${1#*=} ;;
-        --env=*) variables+=("${1#*=}") ;;
+        --env-file=*) mapfile -t variables <"${1#*=}" ;;
         --label=*) labels+=("${1#--}") ;;
         --entrypoint=*) entrypoint=("${1#*=}") ;;
         esac

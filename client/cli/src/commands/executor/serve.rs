@@ -90,7 +90,7 @@ pub(super) struct ServeArgs {
     /// Run commands, programs and containers only as these users of the host: `shop,backup`. Repeatable.
     #[arg(long, value_name = "USER", value_delimiter = ',', value_parser = user, conflicts_with = "jobs")]
     allow_user: Vec<String>,
-    /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
+    /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value. Beside commands it needs one --allow-namespace.
     #[arg(long, value_name = "DIR", conflicts_with = "jobs")]
     secrets: Option<PathBuf>,
     /// Offer signed HTTP requests, with the keys in this folder: the file NAMESPACE/KEY has one whsec_ key per line.
@@ -281,16 +281,18 @@ fn offer(
         namespaces: served(args),
         outputs,
     };
-    let readers = offer.work_near_foreign_keys().join(" and ");
+    let readers = offer.work_near_foreign_secrets().join(" and ");
     if !readers.is_empty() {
-        let fix = match offer.foreign_keys().first() {
+        let fix = match offer.foreign_secrets().first() {
             Some(folder) if offer.namespaces.len() == 1 => {
                 format!("take {} away from this executor", folder.display())
             }
-            Some(_) | None => "give exactly one --allow-namespace, and only its keys".to_owned(),
+            Some(_) | None => {
+                "give exactly one --allow-namespace, and only the files of that namespace".to_owned()
+            }
         };
         return Err(Failure::usage(format!(
-            "{readers} could read the signing keys of other namespaces: offer only requests (--offer http), or {fix}"
+            "{readers} could read the secrets or signing keys of other namespaces: offer only requests (--offer http), or {fix}"
         )));
     }
     Ok(offer)
