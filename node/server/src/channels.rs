@@ -35,9 +35,17 @@ pub(crate) struct Unopened;
 
 /// The declaration of a channel, with `***` in place of its secrets.
 pub(crate) fn shown(channel: &Channel) -> pb::Channel {
+    let mut shown = declared(channel);
+    // Up to 0.4.0, the declaration had the path of a webhook.
+    if let Some(Receiver::Webhook(webhook)) = &mut shown.receiver {
+        webhook.url = Url::parse(&webhook.url).map(|url| shown_url(WEBHOOK, &url)).unwrap_or_default();
+    }
+    pb::Channel { name: channel_name(&channel.key), secret_version: channel.secrets.version, ..shown }
+}
+
+fn declared(channel: &Channel) -> pb::Channel {
     // Damaged bytes give a channel without a receiver, which a user can replace or delete.
-    let declared = pb::Channel::decode(channel.declared.clone()).unwrap_or_default();
-    pb::Channel { name: channel_name(&channel.key), secret_version: channel.secrets.version, ..declared }
+    pb::Channel::decode(channel.declared.clone()).unwrap_or_default()
 }
 
 /// Reports whether a channel hears of more than its namespace, and so belongs to administrators.
@@ -207,7 +215,9 @@ fn shown_url(kind: &str, url: &Url) -> String {
     }
     let has_user = !url.username().is_empty() || url.password().is_some();
     let origin = if has_user { origin.replacen("://", &format!("://{HIDDEN}@"), 1) } else { origin };
-    format!("{origin}{}{}", url.path(), url.query().map_or_else(String::new, |_| format!("?{HIDDEN}")))
+    // Many receivers of webhooks have their token in the path.
+    let path = if kind == WEBHOOK && url.path() != "/" { &format!("/{HIDDEN}") } else { url.path() };
+    format!("{origin}{path}{}", url.query().map_or_else(String::new, |_| format!("?{HIDDEN}")))
 }
 
 fn seal(key: &ScheduleKey, version: u64, secrets: &ChannelSecrets, keys: Option<&ClusterKeys>) -> Secrets {
@@ -218,8 +228,46 @@ fn seal(key: &ScheduleKey, version: u64, secrets: &ChannelSecrets, keys: Option<
 
 fn unseal(channel: &Channel, keys: Option<&ClusterKeys>) -> Result<ChannelSecrets, Unopened> {
     if channel.secrets.sealed.is_empty() {
-        return Ok(ChannelSecrets::default());
+        return Ok(with_former_path(channel, ChannelSecrets::default()));
     }
     let plain = belfry_trust::unseal(keys, &channel_name(&channel.key), &channel.secrets.sealed);
-    plain.and_then(|plain| ChannelSecrets::decode(&*plain).ok()).ok_or(Unopened)
+    let secrets = plain.and_then(|plain| ChannelSecrets::decode(&*plain).ok()).ok_or(Unopened)?;
+    Ok(with_former_path(channel, secrets))
+}
+
+/// Adds the address of a webhook that 0.4.0 has not sealed, because only its path is secret.
+fn with_former_path(channel: &Channel, secrets: ChannelSecrets) -> ChannelSecrets {
+    match declared(channel).receiver {
+        Some(Receiver::Webhook(webhook))
+            if secrets.url.is_empty() && declared(channel).receiver != shown(channel).receiver =>
+        {
+            ChannelSecrets { url: webhook.url, ..secrets }
+        }
+        _others => secrets,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn webhook(url: &str) -> pb::Channel {
+        let webhook = pb::channel::Webhook { url: url.to_owned(), signing_secret: None };
+        pb::Channel { receiver: Some(Receiver::Webhook(webhook)), ..Default::default() }
+    }
+
+    #[test]
+    fn the_path_that_0_4_0_has_stored_is_hidden_and_kept() {
+        let (whole, key) = (webhook("https://a.example/hunter2"), ScheduleKey::new("a", "ops"));
+        let (declared, secrets) =
+            (whole.encode_to_vec().into(), seal(&key, 0, &ChannelSecrets::default(), None));
+        let former = Channel { key: key.clone(), declared, secrets, memory: bytes::Bytes::new() };
+        let hidden = webhook("https://a.example/***");
+        let written = declare(key, hidden.clone(), Some(&former), None).unwrap();
+        assert_eq!((&written.declared[..], written.secrets.version), (&hidden.encode_to_vec()[..], 0));
+        for channel in [former, written] {
+            assert_eq!(shown(&channel).receiver, hidden.receiver);
+            assert_eq!(opened(&channel, None).unwrap().receiver, whole.receiver);
+        }
+    }
 }

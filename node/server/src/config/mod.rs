@@ -378,7 +378,7 @@ section! {
         server: String = String::new(),
         /// The sender: `belfry@example.com`, or `Belfry <belfry@example.com>`.
         from: String = String::new(),
-        /// Domains that channels may send to: `["example.com", "*.example.com"]`. Empty: all.
+        /// Domains that channels may send to: `["example.com", "*.example.com"]`. Empty: that of `from`.
         domains: Vec<String> = Vec::new(),
         /// `starttls` (usually port 587), `tls` (port 465), or `none` for a relay that needs no password.
         tls: MailTls = MailTls::Starttls,

@@ -235,7 +235,7 @@ impl Notifier {
                 ));
             }
             Some(Receiver::Mail(mail)) => {
-                let Some(to) = mail.to.iter().find(|to| !may_mail(&config.mail.domains, to)) else {
+                let Some(to) = mail.to.iter().find(|to| !may_mail(&config.mail, to)) else {
                     return Ok(Vec::new());
                 };
                 return Err((
@@ -330,10 +330,13 @@ fn allows(entry: &str, url: &Url) -> bool {
     covers(entry.strip_suffix(&port).unwrap_or(&entry), host)
 }
 
-/// Reports whether `mail.domains` allows an address.
-fn may_mail(domains: &[String], address: &str) -> bool {
-    let is_listed = |domain: String| domains.iter().any(|entry| covers(&entry.to_ascii_lowercase(), &domain));
-    domains.is_empty() || outbound::mail::domain_of(address).is_some_and(is_listed)
+/// Reports whether `mail.domains` allows an address. Without entries it allows the domain of the sender.
+fn may_mail(mail: &crate::config::Mail, address: &str) -> bool {
+    let Some(domain) = outbound::mail::domain_of(address) else { return false };
+    match mail.domains.as_slice() {
+        [] => outbound::mail::domain_of(&mail.from) == Some(domain),
+        listed => listed.iter().any(|entry| covers(&entry.to_ascii_lowercase(), &domain)),
+    }
 }
 
 /// Reports whether a name, which may begin with `*.`, stands for a host.

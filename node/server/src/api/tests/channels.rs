@@ -78,7 +78,8 @@ async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
         (slack("services/hunter2"), slack("***")),
         (pagerduty("hunter2", secret_url), pagerduty("***", shown_url)),
         (alerts(secret_url), alerts(shown_url)),
-        (webhook(secret_url, Some(SIGNING)), webhook(shown_url, Some("***"))),
+        (webhook("http://127.0.0.1:0/hunter2", None), webhook("http://127.0.0.1:0/***", None)),
+        (webhook(secret_url, Some(SIGNING)), webhook("http://***@127.0.0.1:0/***?***", Some("***"))),
     ] {
         let answer = put(&guarded, given.clone()).await.unwrap();
         assert_eq!((&answer.receiver, &answer), (&Some(shown.clone()), &get(&guarded).await));
@@ -105,7 +106,7 @@ async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
     let changes = AuditServiceClient::new(guarded.by(&guarded.statement())).list_changes(request).await;
     let changes = changes.unwrap().into_inner().changes;
     let named: Vec<_> = changes.iter().map(|it| (it.method.as_str(), it.resource.as_str())).collect();
-    assert_eq!(named, [("PutChannel", NAME); 4]);
+    assert_eq!(named, [("PutChannel", NAME); 5]);
     let data = guarded.alone.machine.data.path();
     assert!(is_on_disk(data, shown_url) && !is_on_disk(data, "hunter2") && !is_on_disk(data, SIGNING));
     guarded.alone.stop().await;

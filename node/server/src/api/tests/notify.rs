@@ -381,6 +381,10 @@ async fn mail_goes_only_to_the_domains_of_the_configuration() {
             Some(Receiver::Mail(pb::channel::Mail { to: vec!["ops@example.com".into(), to.into()] }));
         pb::Channel { receiver, ..webhook("own", "") }
     };
+    put(&alone, mail("a@example.com")).await.unwrap();
+    assert!(fields(&put(&alone, mail("a@example.org")).await.unwrap_err())[0].starts_with("channel.mail.to"));
+    alone.config.mail.domains = vec!["example.com".into(), "example.org".into()];
+    alone = alone.be_away_for(0).await;
     let name = put(&alone, mail("a@example.org")).await.unwrap().name;
     alone.config.mail.domains = vec!["Example.com".into(), "*.example.net".into()];
     alone = alone.be_away_for(0).await;
