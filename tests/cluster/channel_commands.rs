@@ -90,6 +90,26 @@ async fn a_secret_reaches_its_receiver_through_files_exports_and_a_change_of_lea
     }
     assert_eq!(json(&cluster, follower, "channel get team").await["etag"], set["etag"]);
 
+    std::fs::create_dir(cluster.folder().join("pulled")).unwrap();
+    std::os::unix::fs::symlink("../hook.url", cluster.folder().join("pulled/link")).unwrap();
+    let whole_path = format!("{{file: {}}}", cluster.folder().join("hook.url").display());
+    for (source, refusal) in [
+        ("{file: ../hook.url}", "no file in the folder of the document"),
+        ("{file: link}", "no file in the folder of the document"),
+        (&whole_path, "no file in the folder of the document"),
+        ("{env: PATH}", "add --allow-env PATH"),
+    ] {
+        write("pulled/a.yaml", &format!("{{kind: Channel, name: team, slack: {{url: {source}}}}}"));
+        for line in ["diff -f ~/pulled", "apply -f ~/pulled --allow-env HOME"] {
+            let refused = run(&cluster, follower, line).await;
+            assert!(refused.code == Some(2) && refused.stderr.contains(refusal), "{source}: {refused:?}");
+        }
+    }
+
+    std::os::unix::fs::symlink("../team.yaml", cluster.folder().join("pulled/linked.yaml")).unwrap();
+    write("pulled/hook.url", &format!("http://{address}/hunter2"));
+    assert_eq!(applied("pulled/linked.yaml").await["result"], "unchanged");
+
     write("hook.url", &format!("http://{address}/hunter3\n"));
     let differences = run(&cluster, follower, "diff -f ~/team.yaml").await;
     assert!(differences.code == Some(1) && differences.stdout.contains("secret_version"), "{differences:?}");

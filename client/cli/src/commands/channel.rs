@@ -3,7 +3,6 @@
 use std::mem::discriminant;
 use std::path::Path;
 
-use belfry_apply::Source;
 use belfry_sdk::pb::channel::{self as receivers, EveryRun, Receiver};
 use belfry_sdk::{Client, pb};
 use clap::{Args, Subcommand, ValueEnum};
@@ -204,7 +203,7 @@ impl SetArgs {
         {
             let Some(value) = value else { continue };
             *value = match value.strip_prefix('@') {
-                Some(file) => secret(Source::File(file), Path::new("")),
+                Some(file) => secret_in(Path::new(file)),
                 None if is_optional && value == "none" => Ok(String::new()),
                 None => trimmed(value, "a flag for an address or a secret"),
             }
@@ -309,24 +308,13 @@ impl SetArgs {
     }
 }
 
-/// Reads a secret. A relative path begins in `folder`.
-pub(crate) fn secret(source: Source<'_>, folder: &Path) -> Result<String, String> {
-    match source {
-        Source::File(file) => {
-            let file = folder.join(file);
-            trimmed(
-                &belfry_files::read(&file).map_err(|error| error.to_string())?,
-                &belfry_files::title(&file),
-            )
-        }
-        Source::Env(name) => {
-            trimmed(&std::env::var(name).unwrap_or_default(), &format!("the variable {name}"))
-        }
-    }
+/// Reads the secret in a file.
+pub(super) fn secret_in(file: &Path) -> Result<String, String> {
+    trimmed(&belfry_files::read(file).map_err(|error| error.to_string())?, &belfry_files::title(file))
 }
 
 /// Refuses an empty secret: a node would keep or remove the stored one, and hide the mistake.
-fn trimmed(secret: &str, place: &str) -> Result<String, String> {
+pub(super) fn trimmed(secret: &str, place: &str) -> Result<String, String> {
     Some(secret.trim().to_owned())
         .filter(|secret| !secret.is_empty())
         .ok_or_else(|| format!("{place} is empty"))

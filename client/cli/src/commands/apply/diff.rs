@@ -69,7 +69,7 @@ pub(crate) fn run(context: &Context, args: &DiffArgs) -> Result<(), Failure> {
     if let Some(request) = args.owned.request(context, &args.files)? {
         return converse(owned::diff(context, request));
     }
-    let documents = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
+    let documents = files::documents(&args.files, &context.global.namespace, Accepted::All)?;
     converse(diff(context, documents, if args.prune { args.selector.as_ref() } else { None }))
 }
 

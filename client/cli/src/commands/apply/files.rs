@@ -3,6 +3,8 @@
 //! - FILES-1: the files of a folder are read in order of their names, with subfolders sorted among them.
 //! - FILES-2: no document is applied unless all of them can be read.
 //! - FILES-3: a file or folder without documents is an error: its path or its content must be wrong.
+//! - FILES-4: a document reaches only the files beside it, and the variables that the caller allows. It may come from a pull request,
+//!   and its channel's receiver gets what it names.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +14,8 @@ use std::path::{Path, PathBuf};
 use belfry_apply::{Document, DocumentKind, Source, Unread};
 use belfry_files::Shape;
 
-use crate::commands::channel::secret;
+use super::FilesArgs;
+use crate::commands::channel::{secret_in, trimmed};
 use crate::exit::Failure;
 use crate::text;
 
@@ -48,13 +51,14 @@ impl Origins {
 
 /// Reads the documents of these files. An object that two documents define is an error.
 pub(super) fn documents(
-    paths: &[String],
+    args: &FilesArgs,
     namespace: &str,
     accepted: Accepted,
 ) -> Result<(Vec<Document>, Origins), Failure> {
     let (documents, origins, problems, shape) = Default::default();
-    let mut read = Reading { namespace, accepted, documents, origins, problems, shape };
-    for path in paths {
+    let mut read =
+        Reading { namespace, accepted, variables: &args.allow_env, documents, origins, problems, shape };
+    for path in &args.files {
         read.path(path)?;
     }
     if let Some(path) = belfry_schedule::after::circle(read.documents.iter().filter_map(Document::schedule)) {
@@ -71,8 +75,33 @@ pub(super) fn documents(
     }
 }
 
+/// Reads a secret that the documents of a file name (FILES-4).
+fn secret(source: Source<'_>, documents: &Path, variables: &[String]) -> Result<String, String> {
+    match source {
+        Source::File(name) => {
+            let file = documents.with_file_name(name);
+            // A link could lead anywhere. In a mount of Kubernetes, the document is a link into the same folder.
+            let folder_of = |file: &Path| Some(file.canonicalize().ok()?.parent()?.to_owned());
+            let beside = [documents.with_file_name(".").canonicalize().ok(), folder_of(documents)];
+            match folder_of(&file) {
+                folder @ Some(_) if beside.contains(&folder) => secret_in(&Path::new(".").join(file)),
+                _ => {
+                    Err(format!("names {name}, which is no file in the folder of the document: put it there"))
+                }
+            }
+        }
+        Source::Env(name) if variables.iter().any(|allowed| allowed == name) => {
+            trimmed(&std::env::var(name).unwrap_or_default(), &format!("the variable {name}"))
+        }
+        Source::Env(name) => {
+            Err(format!("names the variable {name}: if its receiver may get that, add --allow-env {name}"))
+        }
+    }
+}
+
 struct Reading<'a> {
     namespace: &'a str,
+    variables: &'a [String],
     accepted: Accepted,
     documents: Vec<Document>,
     origins: Origins,
@@ -97,7 +126,7 @@ impl Reading<'_> {
             let title = belfry_files::title(&file);
             let text = belfry_files::read_yaml(&file).map_err(|error| error.to_string());
             let read = text.and_then(|text| {
-                let secrets = |source: Source<'_>| secret(source, file.parent().unwrap_or(Path::new("")));
+                let secrets = |source: Source<'_>| secret(source, &file, self.variables);
                 let read = belfry_apply::documents(&text, &mut self.shape, self.namespace, usual, &secrets);
                 read.map_err(|error| format!("{title}: {error}"))
             });
@@ -197,6 +226,10 @@ fn files(path: &Path, depth: usize, seen: &mut usize) -> io::Result<Vec<PathBuf>
 mod tests {
     use super::*;
 
+    fn args(paths: &[String]) -> FilesArgs {
+        FilesArgs { files: paths.to_vec(), allow_env: Vec::new() }
+    }
+
     fn document(name: &str) -> String {
         format!(
             "name: {name}\ntiming: {{include: [{{interval: {{every: 1h}}}}]}}\ntarget: {{command: {{shell: x}}}}\n"
@@ -205,7 +238,7 @@ mod tests {
 
     fn names(paths: &[String]) -> Result<Vec<String>, Failure> {
         let names = |document: &Document| text::short_name(document.name()).to_owned();
-        Ok(documents(paths, "default", Accepted::All)?.0.iter().map(names).collect())
+        Ok(documents(&args(paths), "default", Accepted::All)?.0.iter().map(names).collect())
     }
 
     #[test]
@@ -289,7 +322,8 @@ mod tests {
         assert!(second.contains("x.yaml, document 2 (b): unknown field `colour`"), "{second}");
         assert!(refused("pools: 7").contains("`pools` must be a list"));
         fs::write(&file, "calendars: [{name: a, days: ['*-12-25']}]\n---\nkind: Pool\nname: p\n").unwrap();
-        let only = documents(&[file.display().to_string()], "n", Accepted::Only(DocumentKind::Calendar));
+        let only =
+            documents(&args(&[file.display().to_string()]), "n", Accepted::Only(DocumentKind::Calendar));
         let only = only.unwrap_err().to_string();
         assert!(only.contains("document 2 (p): kind is Pool and should be Calendar"), "{only}");
         let missing = names(&["/no/such/file".to_owned()]).unwrap_err().to_string();

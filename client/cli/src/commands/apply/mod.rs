@@ -55,6 +55,9 @@ pub(crate) struct FilesArgs {
     /// File or folder of documents in YAML or JSON, or `-` for stdin; repeatable.
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     files: Vec<String>,
+    /// Variable that documents may name as a channel's secret; repeatable.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    allow_env: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -146,7 +149,7 @@ pub(crate) fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
     if let Some(request) = args.owned.request(context, &args.files)? {
         return converse(owned::apply(context, request, args.check));
     }
-    let (documents, origins) = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
+    let (documents, origins) = files::documents(&args.files, &context.global.namespace, Accepted::All)?;
     converse(async {
         let client = context.client()?;
         let surplus = match &args.selector {
@@ -176,7 +179,7 @@ pub(crate) async fn run_only(
     args: &FilesArgs,
     check: CheckArgs,
 ) -> Result<(), Failure> {
-    let documents = files::documents(&args.files, &context.global.namespace, Accepted::Only(kind))?;
+    let documents = files::documents(args, &context.global.namespace, Accepted::Only(kind))?;
     apply(context, context.client()?, documents, Vec::new(), check, Mode::WriteAndExplain).await
 }
 

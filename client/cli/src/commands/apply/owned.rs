@@ -41,7 +41,7 @@ impl OwnerArgs {
         let (Some(owner), Some(version)) = (&self.owner, self.owner_version) else { return Ok(None) };
         let name = context.named(Noun::Owner, owner)?;
         let namespace = text::namespace_of(&name);
-        let (documents, origins) = files::documents(&files.files, namespace, Accepted::All)?;
+        let (documents, origins) = files::documents(files, namespace, Accepted::All)?;
         let mut former_names = Pair::map(&self.formerly);
         let mut schedules = Vec::new();
         for document in &documents {
