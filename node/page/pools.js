@@ -35,26 +35,29 @@ export const aboutPool = (id, question) => readLatest(`v1/pools/${id}`)
   .then(question, (error) => (error.reason === "POOL_NOT_FOUND" ? question({ name: `pools/${id}` }) : say([error.message])));
 
 /**
- * Asks before a change of a pool. The call replaces the whole pool.
+ * Asks before a change of a pool.
  *
  * @param {Pool} pool
  * @param {(pool: Pool) => void} asker
  * @param {Omit<Question, "send">} question - Its title gets the name of the pool.
- * @param {(values: Values) => Partial<Pool>} edit
+ * @param {(values: Values, query: string) => Promise<unknown>} call
  * @param {string} done
  */
-function changePool(pool, asker, question, edit, done) {
+function changePool(pool, asker, question, call, done) {
   const id = pool.name.replace("pools/", "");
   ask({
     ...question,
     title: `${question.title} pool ${id}`,
     again: () => aboutPool(id, asker),
     async send(values, request_id) {
-      await change("PUT", `v1/${pool.name}?request_id=${request_id}`, { ...pool, ...edit(values) });
+      await call(values, `?request_id=${request_id}`);
       return [`Pool ${id} ${done}`];
     },
   });
 }
+
+/** Replaces the whole pool. @param {Pool} pool @param {string} query */
+const put = (pool, query) => change("PUT", `v1/${pool.name}${query}`, pool);
 
 /** @param {Pool} pool */
 const poolsHold = ({ pause }) => pause && h("p", {}, holdInWords({ ...pause, pause_time: pause.time }));
@@ -63,17 +66,17 @@ const poolsHold = ({ pause }) => pause && h("p", {}, holdInWords({ ...pause, pau
 export const pausePool = (pool) => changePool(pool, pausePool, {
   title: "Pause", button: "Pause the pool", isBarred: Boolean(pool.pause), fields: [reason("the database is being moved")],
   about: () => [poolsHold(pool) || h("p", {}, "No run of any namespace begins in it until someone resumes it. Runs in progress continue. Due runs wait, up to their start deadlines.")],
-}, ({ reason, actor }) => ({ pause: { reason, actor } }), "is paused");
+}, ({ reason, actor }, query) => put({ ...pool, pause: { reason, actor } }, query), "is paused");
 
 /** @param {Pool} pool @returns {void} */
 export const resumePool = (pool) => changePool(pool, resumePool, {
   title: "Resume", button: "Resume", isUnsigned: true, isBarred: !pool.pause,
   about: () => [poolsHold(pool), h("p", {}, pool.pause ? "Runs may begin in it again." : "It is not paused.")],
-}, () => ({ pause: undefined }), "is resumed");
+}, (_, query) => change("POST", `v1/${pool.name}:resume${query}`, { etag: pool.etag }), "is resumed");
 
 /** @param {Pool} pool @returns {void} */
 export const limitPool = (pool) => changePool(pool, limitPool, {
   title: "Set the slots of", button: "Set the slots", isUnsigned: true,
   about: () => [h("p", {}, pool.slots ? `It has ${count(pool.slots, "slot")} now. ` : "It has no limit now. ", h("bdi", {}, pool.description))],
   fields: [{ name: "slots", label: "Maximum runs at once (0: no limit)", value: String(pool.slots ?? 0), attributes: { type: "number", min: 0 } }],
-}, ({ slots }) => ({ slots: Number(slots) }), "has its new limit");
+}, ({ slots }, query) => put({ ...pool, slots: Number(slots) }, query), "has its new limit");

@@ -19,7 +19,7 @@ fn a_pool_is_declared_changed_paused_and_forgotten() {
     assert!(json.contains(r#""pause":{"actor":"anna","reason":"disk is full"}"#), "{json}");
     assert!(ok(&node, &["pool", "get", "pools/reports"]).contains("PAUSED by anna: disk is full"));
     assert!(!ok(&node, &["pool", "resume", "reports", "-o", "json"]).contains("pause"));
-    assert_eq!(node.calls(), ["put reports"; 4]);
+    assert_eq!(node.calls(), ["put reports", "put reports", "put reports", "resume reports"]);
     for (code, words) in [
         (2, &["pool", "set", "reports"][..]),
         (2, &["pool", "set", "a/b", "--slots", "1"]),
@@ -88,19 +88,6 @@ fn a_namespace_has_limits_and_a_share() {
     assert_eq!(run(&node, &["namespace", "set", "billing", "--weight", "101"]).code, Some(2));
     ok(&node, &["namespace", "delete", "billing"]);
     assert_eq!(run(&node, &["namespace", "get", "billing"]).code, Some(3));
-}
-
-#[belfry_limit::test]
-fn deleting_a_namespace_says_which_pools_open_up() {
-    let node = StandIn::start();
-    ok(&node, &["namespace", "set", "billing", "--pools", "reports,billing"]);
-    for flags in [&["--dry-run"][..], &[]] {
-        let said = run(&node, &[&["namespace", "delete", "billing"], flags].concat()).stderr;
-        assert!(said.contains("opens these pools to the editors of billing: default ("), "{said}");
-        assert!(said.contains("unless another namespace lists them: reports\n"), "{said}");
-    }
-    ok(&node, &["namespace", "set", "shop", "--weight", "2"]);
-    assert!(!run(&node, &["namespace", "delete", "shop"]).stderr.contains("warning"));
 }
 
 #[belfry_limit::test]

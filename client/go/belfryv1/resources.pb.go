@@ -1132,6 +1132,74 @@ func (x *PutPoolRequest) GetValidateOnly() bool {
 	return false
 }
 
+type ResumePoolRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Etag          string                 `protobuf:"bytes,2,opt,name=etag,proto3" json:"etag,omitempty"`
+	RequestId     string                 `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	ValidateOnly  bool                   `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePoolRequest) Reset() {
+	*x = ResumePoolRequest{}
+	mi := &file_belfry_v1_resources_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePoolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePoolRequest) ProtoMessage() {}
+
+func (x *ResumePoolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_belfry_v1_resources_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePoolRequest.ProtoReflect.Descriptor instead.
+func (*ResumePoolRequest) Descriptor() ([]byte, []int) {
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ResumePoolRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ResumePoolRequest) GetEtag() string {
+	if x != nil {
+		return x.Etag
+	}
+	return ""
+}
+
+func (x *ResumePoolRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ResumePoolRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
 type GetPoolRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1141,7 +1209,7 @@ type GetPoolRequest struct {
 
 func (x *GetPoolRequest) Reset() {
 	*x = GetPoolRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[10]
+	mi := &file_belfry_v1_resources_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1221,7 @@ func (x *GetPoolRequest) String() string {
 func (*GetPoolRequest) ProtoMessage() {}
 
 func (x *GetPoolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[10]
+	mi := &file_belfry_v1_resources_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1234,7 @@ func (x *GetPoolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPoolRequest.ProtoReflect.Descriptor instead.
 func (*GetPoolRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{10}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetPoolRequest) GetName() string {
@@ -1186,7 +1254,7 @@ type ListPoolsRequest struct {
 
 func (x *ListPoolsRequest) Reset() {
 	*x = ListPoolsRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[11]
+	mi := &file_belfry_v1_resources_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1266,7 @@ func (x *ListPoolsRequest) String() string {
 func (*ListPoolsRequest) ProtoMessage() {}
 
 func (x *ListPoolsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[11]
+	mi := &file_belfry_v1_resources_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1279,7 @@ func (x *ListPoolsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoolsRequest.ProtoReflect.Descriptor instead.
 func (*ListPoolsRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{11}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListPoolsRequest) GetPageSize() int32 {
@@ -1238,7 +1306,7 @@ type ListPoolsResponse struct {
 
 func (x *ListPoolsResponse) Reset() {
 	*x = ListPoolsResponse{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[12]
+	mi := &file_belfry_v1_resources_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1250,7 +1318,7 @@ func (x *ListPoolsResponse) String() string {
 func (*ListPoolsResponse) ProtoMessage() {}
 
 func (x *ListPoolsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[12]
+	mi := &file_belfry_v1_resources_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1263,7 +1331,7 @@ func (x *ListPoolsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoolsResponse.ProtoReflect.Descriptor instead.
 func (*ListPoolsResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{12}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListPoolsResponse) GetPools() []*Pool {
@@ -1293,7 +1361,7 @@ type DeletePoolRequest struct {
 
 func (x *DeletePoolRequest) Reset() {
 	*x = DeletePoolRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[13]
+	mi := &file_belfry_v1_resources_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1305,7 +1373,7 @@ func (x *DeletePoolRequest) String() string {
 func (*DeletePoolRequest) ProtoMessage() {}
 
 func (x *DeletePoolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[13]
+	mi := &file_belfry_v1_resources_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1318,7 +1386,7 @@ func (x *DeletePoolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePoolRequest.ProtoReflect.Descriptor instead.
 func (*DeletePoolRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{13}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeletePoolRequest) GetName() string {
@@ -1367,7 +1435,7 @@ type PutNamespaceRequest struct {
 
 func (x *PutNamespaceRequest) Reset() {
 	*x = PutNamespaceRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[14]
+	mi := &file_belfry_v1_resources_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1447,7 @@ func (x *PutNamespaceRequest) String() string {
 func (*PutNamespaceRequest) ProtoMessage() {}
 
 func (x *PutNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[14]
+	mi := &file_belfry_v1_resources_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1460,7 @@ func (x *PutNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*PutNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{14}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutNamespaceRequest) GetNamespace() *Namespace {
@@ -1425,7 +1493,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[15]
+	mi := &file_belfry_v1_resources_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1505,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[15]
+	mi := &file_belfry_v1_resources_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1518,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{15}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -1470,7 +1538,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[16]
+	mi := &file_belfry_v1_resources_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1550,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[16]
+	mi := &file_belfry_v1_resources_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1563,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{16}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListNamespacesRequest) GetPageSize() int32 {
@@ -1522,7 +1590,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[17]
+	mi := &file_belfry_v1_resources_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1602,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[17]
+	mi := &file_belfry_v1_resources_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1615,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{17}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -1577,7 +1645,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[18]
+	mi := &file_belfry_v1_resources_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1657,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[18]
+	mi := &file_belfry_v1_resources_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1670,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{18}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -1659,7 +1727,7 @@ type CreateBackfillRequest struct {
 
 func (x *CreateBackfillRequest) Reset() {
 	*x = CreateBackfillRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[19]
+	mi := &file_belfry_v1_resources_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1739,7 @@ func (x *CreateBackfillRequest) String() string {
 func (*CreateBackfillRequest) ProtoMessage() {}
 
 func (x *CreateBackfillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[19]
+	mi := &file_belfry_v1_resources_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1752,7 @@ func (x *CreateBackfillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackfillRequest.ProtoReflect.Descriptor instead.
 func (*CreateBackfillRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{19}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreateBackfillRequest) GetParent() string {
@@ -1738,7 +1806,7 @@ type GetBackfillRequest struct {
 
 func (x *GetBackfillRequest) Reset() {
 	*x = GetBackfillRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[20]
+	mi := &file_belfry_v1_resources_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1818,7 @@ func (x *GetBackfillRequest) String() string {
 func (*GetBackfillRequest) ProtoMessage() {}
 
 func (x *GetBackfillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[20]
+	mi := &file_belfry_v1_resources_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1831,7 @@ func (x *GetBackfillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBackfillRequest.ProtoReflect.Descriptor instead.
 func (*GetBackfillRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{20}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetBackfillRequest) GetName() string {
@@ -1783,7 +1851,7 @@ type ListBackfillsRequest struct {
 
 func (x *ListBackfillsRequest) Reset() {
 	*x = ListBackfillsRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[21]
+	mi := &file_belfry_v1_resources_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1863,7 @@ func (x *ListBackfillsRequest) String() string {
 func (*ListBackfillsRequest) ProtoMessage() {}
 
 func (x *ListBackfillsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[21]
+	mi := &file_belfry_v1_resources_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1876,7 @@ func (x *ListBackfillsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackfillsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackfillsRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{21}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListBackfillsRequest) GetParent() string {
@@ -1827,7 +1895,7 @@ type ListBackfillsResponse struct {
 
 func (x *ListBackfillsResponse) Reset() {
 	*x = ListBackfillsResponse{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[22]
+	mi := &file_belfry_v1_resources_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1907,7 @@ func (x *ListBackfillsResponse) String() string {
 func (*ListBackfillsResponse) ProtoMessage() {}
 
 func (x *ListBackfillsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[22]
+	mi := &file_belfry_v1_resources_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1920,7 @@ func (x *ListBackfillsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackfillsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackfillsResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{22}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListBackfillsResponse) GetBackfills() []*Backfill {
@@ -1878,7 +1946,7 @@ type ControlBackfillRequest struct {
 
 func (x *ControlBackfillRequest) Reset() {
 	*x = ControlBackfillRequest{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[23]
+	mi := &file_belfry_v1_resources_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +1958,7 @@ func (x *ControlBackfillRequest) String() string {
 func (*ControlBackfillRequest) ProtoMessage() {}
 
 func (x *ControlBackfillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[23]
+	mi := &file_belfry_v1_resources_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +1971,7 @@ func (x *ControlBackfillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlBackfillRequest.ProtoReflect.Descriptor instead.
 func (*ControlBackfillRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{23}
+	return file_belfry_v1_resources_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ControlBackfillRequest) GetName() string {
@@ -1960,7 +2028,7 @@ type Calendar_Period struct {
 
 func (x *Calendar_Period) Reset() {
 	*x = Calendar_Period{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[24]
+	mi := &file_belfry_v1_resources_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2040,7 @@ func (x *Calendar_Period) String() string {
 func (*Calendar_Period) ProtoMessage() {}
 
 func (x *Calendar_Period) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[24]
+	mi := &file_belfry_v1_resources_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2080,7 @@ type Pool_Rate struct {
 
 func (x *Pool_Rate) Reset() {
 	*x = Pool_Rate{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[25]
+	mi := &file_belfry_v1_resources_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2092,7 @@ func (x *Pool_Rate) String() string {
 func (*Pool_Rate) ProtoMessage() {}
 
 func (x *Pool_Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[25]
+	mi := &file_belfry_v1_resources_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2246,13 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.belfry.v1.PoolR\x04pool\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"$\n" +
+	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"\x7f\n" +
+	"\x11ResumePoolRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04etag\x18\x02 \x01(\tR\x04etag\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"$\n" +
 	"\x0eGetPoolRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x10ListPoolsRequest\x12\x1b\n" +
@@ -2247,10 +2321,13 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\bholidays\x12#{\"days\": [\"*-12-25\", \"2027-03-29\"]}\x82\xd3\xe4\x93\x028:\bcalendar\x1a,/v1/{calendar.name=namespaces/*/calendars/*}\x12v\n" +
 	"\vGetCalendar\x12\x1d.belfry.v1.GetCalendarRequest\x1a\x13.belfry.v1.Calendar\"3\u0083\x1c\x04\b\x02\x10\x03\x82\xd3\xe4\x93\x02%\x12#/v1/{name=namespaces/*/calendars/*}\x12\x87\x01\n" +
 	"\rListCalendars\x12\x1f.belfry.v1.ListCalendarsRequest\x1a .belfry.v1.ListCalendarsResponse\"3\u0083\x1c\x04\b\x02\x10\x03\x82\xd3\xe4\x93\x02%\x12#/v1/{parent=namespaces/*}/calendars\x12\x81\x01\n" +
-	"\x0eDeleteCalendar\x12 .belfry.v1.DeleteCalendarRequest\x1a\x16.google.protobuf.Empty\"5\u0083\x1c\x06\b\x04\x10\x02\x18\x01\x82\xd3\xe4\x93\x02%*#/v1/{name=namespaces/*/calendars/*}2\xdc\x03\n" +
+	"\x0eDeleteCalendar\x12 .belfry.v1.DeleteCalendarRequest\x1a\x16.google.protobuf.Empty\"5\u0083\x1c\x06\b\x04\x10\x02\x18\x01\x82\xd3\xe4\x93\x02%*#/v1/{name=namespaces/*/calendars/*}2\xd9\x04\n" +
 	"\vPoolService\x12\xa4\x01\n" +
 	"\aPutPool\x12\x19.belfry.v1.PutPoolRequest\x1a\x0f.belfry.v1.Pool\"m\u0083\x1c\x06\b\x05\x10\x02\x18\x01ʃ\x1c:\n" +
-	"\x06limits\x120{\"slots\": 4, \"rate\": {\"count\": 10, \"per\": \"1m\"}}\x82\xd3\xe4\x93\x02\x1f:\x04pool\x1a\x17/v1/{pool.name=pools/*}\x12Y\n" +
+	"\x06limits\x120{\"slots\": 4, \"rate\": {\"count\": 10, \"per\": \"1m\"}}\x82\xd3\xe4\x93\x02\x1f:\x04pool\x1a\x17/v1/{pool.name=pools/*}\x12{\n" +
+	"\n" +
+	"ResumePool\x12\x1c.belfry.v1.ResumePoolRequest\x1a\x0f.belfry.v1.Pool\">\u0083\x1c\x06\b\x05\x10\x02\x18\x01ʃ\x1c\f\n" +
+	"\x06resume\x12\x02{}\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v1/{name=pools/*}:resume\x12Y\n" +
 	"\aGetPool\x12\x19.belfry.v1.GetPoolRequest\x1a\x0f.belfry.v1.Pool\"\"\u0083\x1c\x04\b\x01\x10\x03\x82\xd3\xe4\x93\x02\x14\x12\x12/v1/{name=pools/*}\x12a\n" +
 	"\tListPools\x12\x1b.belfry.v1.ListPoolsRequest\x1a\x1c.belfry.v1.ListPoolsResponse\"\x19\u0083\x1c\x04\b\x01\x10\x03\x82\xd3\xe4\x93\x02\v\x12\t/v1/pools\x12h\n" +
 	"\n" +
@@ -2284,7 +2361,7 @@ func file_belfry_v1_resources_proto_rawDescGZIP() []byte {
 }
 
 var file_belfry_v1_resources_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_belfry_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_belfry_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_belfry_v1_resources_proto_goTypes = []any{
 	(Backfill_State)(0),            // 0: belfry.v1.Backfill.State
 	(Backfill_Mode)(0),             // 1: belfry.v1.Backfill.Mode
@@ -2298,47 +2375,48 @@ var file_belfry_v1_resources_proto_goTypes = []any{
 	(*ListCalendarsResponse)(nil),  // 9: belfry.v1.ListCalendarsResponse
 	(*DeleteCalendarRequest)(nil),  // 10: belfry.v1.DeleteCalendarRequest
 	(*PutPoolRequest)(nil),         // 11: belfry.v1.PutPoolRequest
-	(*GetPoolRequest)(nil),         // 12: belfry.v1.GetPoolRequest
-	(*ListPoolsRequest)(nil),       // 13: belfry.v1.ListPoolsRequest
-	(*ListPoolsResponse)(nil),      // 14: belfry.v1.ListPoolsResponse
-	(*DeletePoolRequest)(nil),      // 15: belfry.v1.DeletePoolRequest
-	(*PutNamespaceRequest)(nil),    // 16: belfry.v1.PutNamespaceRequest
-	(*GetNamespaceRequest)(nil),    // 17: belfry.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),  // 18: belfry.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil), // 19: belfry.v1.ListNamespacesResponse
-	(*DeleteNamespaceRequest)(nil), // 20: belfry.v1.DeleteNamespaceRequest
-	(*CreateBackfillRequest)(nil),  // 21: belfry.v1.CreateBackfillRequest
-	(*GetBackfillRequest)(nil),     // 22: belfry.v1.GetBackfillRequest
-	(*ListBackfillsRequest)(nil),   // 23: belfry.v1.ListBackfillsRequest
-	(*ListBackfillsResponse)(nil),  // 24: belfry.v1.ListBackfillsResponse
-	(*ControlBackfillRequest)(nil), // 25: belfry.v1.ControlBackfillRequest
-	(*Calendar_Period)(nil),        // 26: belfry.v1.Calendar.Period
-	(*Pool_Rate)(nil),              // 27: belfry.v1.Pool.Rate
-	(*timestamppb.Timestamp)(nil),  // 28: google.protobuf.Timestamp
-	(*Consequences)(nil),           // 29: belfry.v1.Consequences
-	(*Verdict)(nil),                // 30: belfry.v1.Verdict
-	(*durationpb.Duration)(nil),    // 31: google.protobuf.Duration
-	(*Period)(nil),                 // 32: belfry.v1.Period
-	(*emptypb.Empty)(nil),          // 33: google.protobuf.Empty
+	(*ResumePoolRequest)(nil),      // 12: belfry.v1.ResumePoolRequest
+	(*GetPoolRequest)(nil),         // 13: belfry.v1.GetPoolRequest
+	(*ListPoolsRequest)(nil),       // 14: belfry.v1.ListPoolsRequest
+	(*ListPoolsResponse)(nil),      // 15: belfry.v1.ListPoolsResponse
+	(*DeletePoolRequest)(nil),      // 16: belfry.v1.DeletePoolRequest
+	(*PutNamespaceRequest)(nil),    // 17: belfry.v1.PutNamespaceRequest
+	(*GetNamespaceRequest)(nil),    // 18: belfry.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),  // 19: belfry.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil), // 20: belfry.v1.ListNamespacesResponse
+	(*DeleteNamespaceRequest)(nil), // 21: belfry.v1.DeleteNamespaceRequest
+	(*CreateBackfillRequest)(nil),  // 22: belfry.v1.CreateBackfillRequest
+	(*GetBackfillRequest)(nil),     // 23: belfry.v1.GetBackfillRequest
+	(*ListBackfillsRequest)(nil),   // 24: belfry.v1.ListBackfillsRequest
+	(*ListBackfillsResponse)(nil),  // 25: belfry.v1.ListBackfillsResponse
+	(*ControlBackfillRequest)(nil), // 26: belfry.v1.ControlBackfillRequest
+	(*Calendar_Period)(nil),        // 27: belfry.v1.Calendar.Period
+	(*Pool_Rate)(nil),              // 28: belfry.v1.Pool.Rate
+	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
+	(*Consequences)(nil),           // 30: belfry.v1.Consequences
+	(*Verdict)(nil),                // 31: belfry.v1.Verdict
+	(*durationpb.Duration)(nil),    // 32: google.protobuf.Duration
+	(*Period)(nil),                 // 33: belfry.v1.Period
+	(*emptypb.Empty)(nil),          // 34: google.protobuf.Empty
 }
 var file_belfry_v1_resources_proto_depIdxs = []int32{
-	26, // 0: belfry.v1.Calendar.periods:type_name -> belfry.v1.Calendar.Period
-	28, // 1: belfry.v1.Calendar.update_time:type_name -> google.protobuf.Timestamp
-	29, // 2: belfry.v1.Calendar.consequences:type_name -> belfry.v1.Consequences
-	27, // 3: belfry.v1.Pool.rate:type_name -> belfry.v1.Pool.Rate
-	30, // 4: belfry.v1.Pool.pause:type_name -> belfry.v1.Verdict
-	28, // 5: belfry.v1.Pool.update_time:type_name -> google.protobuf.Timestamp
-	31, // 6: belfry.v1.Namespace.spread:type_name -> google.protobuf.Duration
-	28, // 7: belfry.v1.Namespace.update_time:type_name -> google.protobuf.Timestamp
-	28, // 8: belfry.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	28, // 9: belfry.v1.Backfill.end_time:type_name -> google.protobuf.Timestamp
+	27, // 0: belfry.v1.Calendar.periods:type_name -> belfry.v1.Calendar.Period
+	29, // 1: belfry.v1.Calendar.update_time:type_name -> google.protobuf.Timestamp
+	30, // 2: belfry.v1.Calendar.consequences:type_name -> belfry.v1.Consequences
+	28, // 3: belfry.v1.Pool.rate:type_name -> belfry.v1.Pool.Rate
+	31, // 4: belfry.v1.Pool.pause:type_name -> belfry.v1.Verdict
+	29, // 5: belfry.v1.Pool.update_time:type_name -> google.protobuf.Timestamp
+	32, // 6: belfry.v1.Namespace.spread:type_name -> google.protobuf.Duration
+	29, // 7: belfry.v1.Namespace.update_time:type_name -> google.protobuf.Timestamp
+	29, // 8: belfry.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	29, // 9: belfry.v1.Backfill.end_time:type_name -> google.protobuf.Timestamp
 	1,  // 10: belfry.v1.Backfill.mode:type_name -> belfry.v1.Backfill.Mode
 	0,  // 11: belfry.v1.Backfill.state:type_name -> belfry.v1.Backfill.State
-	28, // 12: belfry.v1.Backfill.create_time:type_name -> google.protobuf.Timestamp
-	28, // 13: belfry.v1.Backfill.cursor_time:type_name -> google.protobuf.Timestamp
-	28, // 14: belfry.v1.Backfill.change_time:type_name -> google.protobuf.Timestamp
-	32, // 15: belfry.v1.Backfill.left_out:type_name -> belfry.v1.Period
-	29, // 16: belfry.v1.Backfill.consequences:type_name -> belfry.v1.Consequences
+	29, // 12: belfry.v1.Backfill.create_time:type_name -> google.protobuf.Timestamp
+	29, // 13: belfry.v1.Backfill.cursor_time:type_name -> google.protobuf.Timestamp
+	29, // 14: belfry.v1.Backfill.change_time:type_name -> google.protobuf.Timestamp
+	33, // 15: belfry.v1.Backfill.left_out:type_name -> belfry.v1.Period
+	30, // 16: belfry.v1.Backfill.consequences:type_name -> belfry.v1.Consequences
 	2,  // 17: belfry.v1.PutCalendarRequest.calendar:type_name -> belfry.v1.Calendar
 	2,  // 18: belfry.v1.ListCalendarsResponse.calendars:type_name -> belfry.v1.Calendar
 	3,  // 19: belfry.v1.PutPoolRequest.pool:type_name -> belfry.v1.Pool
@@ -2347,45 +2425,47 @@ var file_belfry_v1_resources_proto_depIdxs = []int32{
 	4,  // 22: belfry.v1.ListNamespacesResponse.namespaces:type_name -> belfry.v1.Namespace
 	5,  // 23: belfry.v1.CreateBackfillRequest.backfill:type_name -> belfry.v1.Backfill
 	5,  // 24: belfry.v1.ListBackfillsResponse.backfills:type_name -> belfry.v1.Backfill
-	31, // 25: belfry.v1.Pool.Rate.per:type_name -> google.protobuf.Duration
+	32, // 25: belfry.v1.Pool.Rate.per:type_name -> google.protobuf.Duration
 	6,  // 26: belfry.v1.CalendarService.PutCalendar:input_type -> belfry.v1.PutCalendarRequest
 	7,  // 27: belfry.v1.CalendarService.GetCalendar:input_type -> belfry.v1.GetCalendarRequest
 	8,  // 28: belfry.v1.CalendarService.ListCalendars:input_type -> belfry.v1.ListCalendarsRequest
 	10, // 29: belfry.v1.CalendarService.DeleteCalendar:input_type -> belfry.v1.DeleteCalendarRequest
 	11, // 30: belfry.v1.PoolService.PutPool:input_type -> belfry.v1.PutPoolRequest
-	12, // 31: belfry.v1.PoolService.GetPool:input_type -> belfry.v1.GetPoolRequest
-	13, // 32: belfry.v1.PoolService.ListPools:input_type -> belfry.v1.ListPoolsRequest
-	15, // 33: belfry.v1.PoolService.DeletePool:input_type -> belfry.v1.DeletePoolRequest
-	16, // 34: belfry.v1.NamespaceService.PutNamespace:input_type -> belfry.v1.PutNamespaceRequest
-	17, // 35: belfry.v1.NamespaceService.GetNamespace:input_type -> belfry.v1.GetNamespaceRequest
-	18, // 36: belfry.v1.NamespaceService.ListNamespaces:input_type -> belfry.v1.ListNamespacesRequest
-	20, // 37: belfry.v1.NamespaceService.DeleteNamespace:input_type -> belfry.v1.DeleteNamespaceRequest
-	21, // 38: belfry.v1.BackfillService.CreateBackfill:input_type -> belfry.v1.CreateBackfillRequest
-	22, // 39: belfry.v1.BackfillService.GetBackfill:input_type -> belfry.v1.GetBackfillRequest
-	23, // 40: belfry.v1.BackfillService.ListBackfills:input_type -> belfry.v1.ListBackfillsRequest
-	25, // 41: belfry.v1.BackfillService.PauseBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	25, // 42: belfry.v1.BackfillService.ResumeBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	25, // 43: belfry.v1.BackfillService.CancelBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	2,  // 44: belfry.v1.CalendarService.PutCalendar:output_type -> belfry.v1.Calendar
-	2,  // 45: belfry.v1.CalendarService.GetCalendar:output_type -> belfry.v1.Calendar
-	9,  // 46: belfry.v1.CalendarService.ListCalendars:output_type -> belfry.v1.ListCalendarsResponse
-	33, // 47: belfry.v1.CalendarService.DeleteCalendar:output_type -> google.protobuf.Empty
-	3,  // 48: belfry.v1.PoolService.PutPool:output_type -> belfry.v1.Pool
-	3,  // 49: belfry.v1.PoolService.GetPool:output_type -> belfry.v1.Pool
-	14, // 50: belfry.v1.PoolService.ListPools:output_type -> belfry.v1.ListPoolsResponse
-	33, // 51: belfry.v1.PoolService.DeletePool:output_type -> google.protobuf.Empty
-	4,  // 52: belfry.v1.NamespaceService.PutNamespace:output_type -> belfry.v1.Namespace
-	4,  // 53: belfry.v1.NamespaceService.GetNamespace:output_type -> belfry.v1.Namespace
-	19, // 54: belfry.v1.NamespaceService.ListNamespaces:output_type -> belfry.v1.ListNamespacesResponse
-	33, // 55: belfry.v1.NamespaceService.DeleteNamespace:output_type -> google.protobuf.Empty
-	5,  // 56: belfry.v1.BackfillService.CreateBackfill:output_type -> belfry.v1.Backfill
-	5,  // 57: belfry.v1.BackfillService.GetBackfill:output_type -> belfry.v1.Backfill
-	24, // 58: belfry.v1.BackfillService.ListBackfills:output_type -> belfry.v1.ListBackfillsResponse
-	5,  // 59: belfry.v1.BackfillService.PauseBackfill:output_type -> belfry.v1.Backfill
-	5,  // 60: belfry.v1.BackfillService.ResumeBackfill:output_type -> belfry.v1.Backfill
-	5,  // 61: belfry.v1.BackfillService.CancelBackfill:output_type -> belfry.v1.Backfill
-	44, // [44:62] is the sub-list for method output_type
-	26, // [26:44] is the sub-list for method input_type
+	12, // 31: belfry.v1.PoolService.ResumePool:input_type -> belfry.v1.ResumePoolRequest
+	13, // 32: belfry.v1.PoolService.GetPool:input_type -> belfry.v1.GetPoolRequest
+	14, // 33: belfry.v1.PoolService.ListPools:input_type -> belfry.v1.ListPoolsRequest
+	16, // 34: belfry.v1.PoolService.DeletePool:input_type -> belfry.v1.DeletePoolRequest
+	17, // 35: belfry.v1.NamespaceService.PutNamespace:input_type -> belfry.v1.PutNamespaceRequest
+	18, // 36: belfry.v1.NamespaceService.GetNamespace:input_type -> belfry.v1.GetNamespaceRequest
+	19, // 37: belfry.v1.NamespaceService.ListNamespaces:input_type -> belfry.v1.ListNamespacesRequest
+	21, // 38: belfry.v1.NamespaceService.DeleteNamespace:input_type -> belfry.v1.DeleteNamespaceRequest
+	22, // 39: belfry.v1.BackfillService.CreateBackfill:input_type -> belfry.v1.CreateBackfillRequest
+	23, // 40: belfry.v1.BackfillService.GetBackfill:input_type -> belfry.v1.GetBackfillRequest
+	24, // 41: belfry.v1.BackfillService.ListBackfills:input_type -> belfry.v1.ListBackfillsRequest
+	26, // 42: belfry.v1.BackfillService.PauseBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	26, // 43: belfry.v1.BackfillService.ResumeBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	26, // 44: belfry.v1.BackfillService.CancelBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	2,  // 45: belfry.v1.CalendarService.PutCalendar:output_type -> belfry.v1.Calendar
+	2,  // 46: belfry.v1.CalendarService.GetCalendar:output_type -> belfry.v1.Calendar
+	9,  // 47: belfry.v1.CalendarService.ListCalendars:output_type -> belfry.v1.ListCalendarsResponse
+	34, // 48: belfry.v1.CalendarService.DeleteCalendar:output_type -> google.protobuf.Empty
+	3,  // 49: belfry.v1.PoolService.PutPool:output_type -> belfry.v1.Pool
+	3,  // 50: belfry.v1.PoolService.ResumePool:output_type -> belfry.v1.Pool
+	3,  // 51: belfry.v1.PoolService.GetPool:output_type -> belfry.v1.Pool
+	15, // 52: belfry.v1.PoolService.ListPools:output_type -> belfry.v1.ListPoolsResponse
+	34, // 53: belfry.v1.PoolService.DeletePool:output_type -> google.protobuf.Empty
+	4,  // 54: belfry.v1.NamespaceService.PutNamespace:output_type -> belfry.v1.Namespace
+	4,  // 55: belfry.v1.NamespaceService.GetNamespace:output_type -> belfry.v1.Namespace
+	20, // 56: belfry.v1.NamespaceService.ListNamespaces:output_type -> belfry.v1.ListNamespacesResponse
+	34, // 57: belfry.v1.NamespaceService.DeleteNamespace:output_type -> google.protobuf.Empty
+	5,  // 58: belfry.v1.BackfillService.CreateBackfill:output_type -> belfry.v1.Backfill
+	5,  // 59: belfry.v1.BackfillService.GetBackfill:output_type -> belfry.v1.Backfill
+	25, // 60: belfry.v1.BackfillService.ListBackfills:output_type -> belfry.v1.ListBackfillsResponse
+	5,  // 61: belfry.v1.BackfillService.PauseBackfill:output_type -> belfry.v1.Backfill
+	5,  // 62: belfry.v1.BackfillService.ResumeBackfill:output_type -> belfry.v1.Backfill
+	5,  // 63: belfry.v1.BackfillService.CancelBackfill:output_type -> belfry.v1.Backfill
+	45, // [45:64] is the sub-list for method output_type
+	26, // [26:45] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
 	26, // [26:26] is the sub-list for extension extendee
 	0,  // [0:26] is the sub-list for field type_name
@@ -2406,7 +2486,7 @@ func file_belfry_v1_resources_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_resources_proto_rawDesc), len(file_belfry_v1_resources_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -249,6 +249,7 @@ var CalendarService_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	PoolService_PutPool_FullMethodName    = "/belfry.v1.PoolService/PutPool"
+	PoolService_ResumePool_FullMethodName = "/belfry.v1.PoolService/ResumePool"
 	PoolService_GetPool_FullMethodName    = "/belfry.v1.PoolService/GetPool"
 	PoolService_ListPools_FullMethodName  = "/belfry.v1.PoolService/ListPools"
 	PoolService_DeletePool_FullMethodName = "/belfry.v1.PoolService/DeletePool"
@@ -260,11 +261,13 @@ const (
 type PoolServiceClient interface {
 	// Creates or replaces a pool. Runs that have begun keep their slots, even above a lower limit.
 	//
-	// A pool without `pause` ends a pause if it has the `etag`, or if it changes nothing else. Otherwise the pause stays.
+	// It never ends a pause. A pool without `pause` keeps the stored one, and is refused if it has the `etag` of that version.
 	PutPool(ctx context.Context, in *PutPoolRequest, opts ...grpc.CallOption) (*Pool, error)
+	// Ends the pause of a pool, if it has one.
+	ResumePool(ctx context.Context, in *ResumePoolRequest, opts ...grpc.CallOption) (*Pool, error)
 	GetPool(ctx context.Context, in *GetPoolRequest, opts ...grpc.CallOption) (*Pool, error)
 	ListPools(ctx context.Context, in *ListPoolsRequest, opts ...grpc.CallOption) (*ListPoolsResponse, error)
-	// Deletes the limits of a pool. An undeclared pool has none.
+	// Deletes the limits of a pool. An undeclared pool has none. A paused pool is refused.
 	DeletePool(ctx context.Context, in *DeletePoolRequest, opts ...grpc.CallOption) (*emptypb.Empty, error)
 }
 
@@ -280,6 +283,16 @@ func (c *poolServiceClient) PutPool(ctx context.Context, in *PutPoolRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(Pool)
 	err := c.cc.Invoke(ctx, PoolService_PutPool_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *poolServiceClient) ResumePool(ctx context.Context, in *ResumePoolRequest, opts ...grpc.CallOption) (*Pool, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Pool)
+	err := c.cc.Invoke(ctx, PoolService_ResumePool_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -322,11 +335,13 @@ func (c *poolServiceClient) DeletePool(ctx context.Context, in *DeletePoolReques
 type PoolServiceServer interface {
 	// Creates or replaces a pool. Runs that have begun keep their slots, even above a lower limit.
 	//
-	// A pool without `pause` ends a pause if it has the `etag`, or if it changes nothing else. Otherwise the pause stays.
+	// It never ends a pause. A pool without `pause` keeps the stored one, and is refused if it has the `etag` of that version.
 	PutPool(context.Context, *PutPoolRequest) (*Pool, error)
+	// Ends the pause of a pool, if it has one.
+	ResumePool(context.Context, *ResumePoolRequest) (*Pool, error)
 	GetPool(context.Context, *GetPoolRequest) (*Pool, error)
 	ListPools(context.Context, *ListPoolsRequest) (*ListPoolsResponse, error)
-	// Deletes the limits of a pool. An undeclared pool has none.
+	// Deletes the limits of a pool. An undeclared pool has none. A paused pool is refused.
 	DeletePool(context.Context, *DeletePoolRequest) (*emptypb.Empty, error)
 	mustEmbedUnimplementedPoolServiceServer()
 }
@@ -340,6 +355,9 @@ type UnimplementedPoolServiceServer struct{}
 
 func (UnimplementedPoolServiceServer) PutPool(context.Context, *PutPoolRequest) (*Pool, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutPool not implemented")
+}
+func (UnimplementedPoolServiceServer) ResumePool(context.Context, *ResumePoolRequest) (*Pool, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumePool not implemented")
 }
 func (UnimplementedPoolServiceServer) GetPool(context.Context, *GetPoolRequest) (*Pool, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetPool not implemented")
@@ -385,6 +403,24 @@ func _PoolService_PutPool_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PoolServiceServer).PutPool(ctx, req.(*PutPoolRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PoolService_ResumePool_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumePoolRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PoolServiceServer).ResumePool(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PoolService_ResumePool_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PoolServiceServer).ResumePool(ctx, req.(*ResumePoolRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -455,6 +491,10 @@ var PoolService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _PoolService_PutPool_Handler,
 		},
 		{
+			MethodName: "ResumePool",
+			Handler:    _PoolService_ResumePool_Handler,
+		},
+		{
 			MethodName: "GetPool",
 			Handler:    _PoolService_GetPool_Handler,
 		},
@@ -486,7 +526,7 @@ type NamespaceServiceClient interface {
 	PutNamespace(ctx context.Context, in *PutNamespaceRequest, opts ...grpc.CallOption) (*Namespace, error)
 	GetNamespace(ctx context.Context, in *GetNamespaceRequest, opts ...grpc.CallOption) (*Namespace, error)
 	ListNamespaces(ctx context.Context, in *ListNamespacesRequest, opts ...grpc.CallOption) (*ListNamespacesResponse, error)
-	// Deletes the limits of a namespace. Its schedules stay.
+	// Deletes the limits of a namespace. Its schedules stay. One with `pools` is refused, because other pools would open.
 	DeleteNamespace(ctx context.Context, in *DeleteNamespaceRequest, opts ...grpc.CallOption) (*emptypb.Empty, error)
 }
 
@@ -546,7 +586,7 @@ type NamespaceServiceServer interface {
 	PutNamespace(context.Context, *PutNamespaceRequest) (*Namespace, error)
 	GetNamespace(context.Context, *GetNamespaceRequest) (*Namespace, error)
 	ListNamespaces(context.Context, *ListNamespacesRequest) (*ListNamespacesResponse, error)
-	// Deletes the limits of a namespace. Its schedules stay.
+	// Deletes the limits of a namespace. Its schedules stay. One with `pools` is refused, because other pools would open.
 	DeleteNamespace(context.Context, *DeleteNamespaceRequest) (*emptypb.Empty, error)
 	mustEmbedUnimplementedNamespaceServiceServer()
 }

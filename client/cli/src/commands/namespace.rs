@@ -8,8 +8,8 @@ use super::entries::{Entries, MergeArgs};
 use super::values::{Count, Limit};
 use super::{Context, converse};
 use crate::exit::Failure;
+use crate::output::prose;
 use crate::output::view::NamespaceView;
-use crate::output::{prose, warning};
 use crate::text;
 
 #[derive(Debug, Subcommand)]
@@ -20,7 +20,7 @@ pub(crate) enum NamespaceCommand {
     Get(NameArgs),
     /// Declare a namespace, or change only the given fields.
     Set(SetArgs),
-    /// Remove the limits of namespaces, including their lists of pools. Their schedules stay.
+    /// Remove the limits of namespaces. Their schedules stay. One with --pools is refused.
     Delete(DeleteArgs),
 }
 
@@ -166,38 +166,10 @@ async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
     let client = context.client()?;
     let call = async |deletion: documents::Deletion| {
         let documents::Deletion { name, etag, allow_missing, validate_only, request_id } = deletion;
-        // The deletion reports any error itself.
-        let former = read(&client, &name).await.unwrap_or_default();
         let request = pb::DeleteNamespaceRequest { name, etag, allow_missing, request_id, validate_only };
-        client.delete_namespace(request).await?;
-        opened_pools(&former).iter().for_each(|sentence| warning(sentence));
-        Ok(())
+        client.delete_namespace(request).await
     };
     documents::delete(args, |name| context.namespace(name), call).await
-}
-
-/// Sentences about the pools that open up when a namespace is deleted.
-fn opened_pools(namespace: &pb::Namespace) -> Vec<String> {
-    let (name, pools) = (text::short_name(&namespace.name), &namespace.pools);
-    let mut usual = vec!["default", name];
-    usual.dedup();
-    let (gained, given): (Vec<_>, Vec<_>) = (
-        usual
-            .iter()
-            .copied()
-            .filter(|pool| !pools.is_empty() && !pools.iter().any(|it| it == pool))
-            .collect(),
-        pools.iter().map(String::as_str).filter(|pool| !usual.contains(pool)).collect(),
-    );
-    let gained = (!gained.is_empty()).then(|| {
-        let (gained, pools) = (gained.join(", "), pools.join(", "));
-        format!("the deletion opens these pools to the editors of {name}: {gained} (its list of pools is: {pools})")
-    });
-    let given = (!given.is_empty()).then(|| {
-        let given = given.join(", ");
-        format!("the deletion opens these pools to namespaces of the same name, unless another namespace lists them: {given}")
-    });
-    gained.into_iter().chain(given).collect()
 }
 
 fn show(context: &Context, namespace: pb::Namespace) -> Result<(), Failure> {

@@ -196,7 +196,10 @@ async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
                 return Ok(());
             }
         }
-        None => change_each(context, in_use(&context.client()?).await?, &args.change, edit).await?,
+        None => {
+            let pause_one = async |name: &str| change(context, name, &args.change, &edit).await;
+            change_each(context, in_use(&context.client()?).await?, pause_one).await?;
+        }
     }
     let resume = args.pools.name.clone().unwrap_or_else(|| resume_all(&args.reason));
     prose(&format!(
@@ -207,14 +210,23 @@ async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
 }
 
 async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
-    let edit = |pool: &mut pb::Pool| {
-        if pool.pause.take().is_none() {
+    let resume_one = async |name: &str| {
+        let (client, change) = (context.client()?, &args.change);
+        let pool = read(&client, &context.pool(name)?).await?;
+        if pool.pause.is_none() {
             prose("it was not paused");
+            return Ok(pool);
         }
-        Ok(())
+        let (etag, request_id, validate_only) =
+            (change.etag(&pool.etag), change.request.id(), change.check.dry_run);
+        let resumed = client
+            .resume_pool(pb::ResumePoolRequest { name: pool.name, etag, request_id, validate_only })
+            .await?;
+        change.check.remark("changed");
+        Ok(resumed)
     };
     if let Some(name) = &args.pools.name {
-        return show(context, change(context, name, &args.change, edit).await?);
+        return show(context, resume_one(name).await?);
     }
     let pauses = pauses(&context.client()?).await?;
     // Only the reason tells the pause of all pools from that of a broken one.
@@ -231,7 +243,7 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
     if lifted.is_empty() {
         prose("no pool is paused with this reason");
     }
-    change_each(context, lifted.into_iter().map(|(name, _)| name).collect(), &args.change, edit).await?;
+    change_each(context, lifted.into_iter().map(|(name, _)| name).collect(), resume_one).await?;
     for (name, pause) in others {
         prose(&format!(
             "{} stays paused by {}: {}",
@@ -278,12 +290,11 @@ async fn in_use(client: &Client) -> Result<BTreeSet<String>, Failure> {
 async fn change_each(
     context: &Context,
     names: BTreeSet<String>,
-    args: &ChangeArgs,
-    edit: impl Fn(&mut pb::Pool) -> Result<(), Failure>,
+    change: impl AsyncFn(&str) -> Result<pb::Pool, Failure>,
 ) -> Result<(), Failure> {
     let (mut changed, mut failures) = (Vec::new(), Failures::default());
     for name in names {
-        match change(context, &name, args, &edit).await {
+        match change(&name).await {
             Ok(pool) => changed.push(PoolView::from(pool)),
             Err(failure) => failures.add(failure.about(&name)),
         }

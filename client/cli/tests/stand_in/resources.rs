@@ -58,7 +58,7 @@ macro_rules! documents {
     ($service:ident, $map:ident, $document:ident, $field:ident,
      $put:ident($put_request:ident), $get:ident($get_request:ident),
      $list:ident($list_request:ident) -> $list_answer:ident by $parent:expr,
-     $delete:ident($delete_request:ident) $(, forecasts with $explain:ident)?) => {
+     $delete:ident($delete_request:ident) $(, forecasts with $explain:ident)? $(; $resume:ident($resume_request:ident))?) => {
         #[tonic::async_trait]
         impl $service for Node {
             async fn $put(&self, request: Request<pb::$put_request>) -> Answer<pb::$document> {
@@ -90,6 +90,14 @@ macro_rules! documents {
                 state.resources.$map.insert(document.name.clone(), document.clone());
                 Ok(Response::new(document))
             }
+
+            $(async fn $resume(&self, request: Request<pb::$resume_request>) -> Answer<pb::$document> {
+                let (name, mut state) = (request.into_inner().name, self.state());
+                state.note("resume", &name, "");
+                let document = state.resources.$map.get_mut(&name).expect("the CLI has read it");
+                document.pause = None;
+                Ok(Response::new(document.clone()))
+            })?
 
             async fn $get(&self, request: Request<pb::$get_request>) -> Answer<pb::$document> {
                 let name = request.into_inner().name;
@@ -131,7 +139,7 @@ documents!(
     PoolService, pools, Pool, pool,
     put_pool(PutPoolRequest), get_pool(GetPoolRequest),
     list_pools(ListPoolsRequest) -> ListPoolsResponse by |_| "",
-    delete_pool(DeletePoolRequest)
+    delete_pool(DeletePoolRequest); resume_pool(ResumePoolRequest)
 );
 documents!(
     NamespaceService, namespaces, Namespace, namespace,

@@ -329,6 +329,8 @@ calls! {
     PoolService {
         /// Declares a pool or changes it.
         mutation put_pool(PutPoolRequest) -> pb::Pool;
+        /// Ends the pause of a pool.
+        mutation resume_pool(ResumePoolRequest) -> pb::Pool;
         /// Reads one pool.
         read get_pool(GetPoolRequest) -> pb::Pool;
         /// Reads one page of pools, in order of name.

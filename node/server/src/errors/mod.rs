@@ -100,6 +100,23 @@ pub enum ApiError {
         /// The id in the request.
         id: String,
     },
+    /// A change or a deletion would end the pause of a pool.
+    #[error(
+        "pool {pool} is paused, and only a resume ends that: run `belfry pool resume {pool}`, or call ResumePool"
+    )]
+    PoolPaused {
+        /// Its name.
+        pool: String,
+    },
+    /// A deletion would drop the list of pools that a namespace may use.
+    #[error(
+        "namespace {namespace} has a list of pools. Without it, its editors may use the pools default and {namespace}, and each listed \
+         pool opens to a namespace of the same name. If you mean that, run `belfry namespace set {namespace} --pools none` first"
+    )]
+    NamespaceHasPools {
+        /// Its name.
+        namespace: String,
+    },
     /// A token must name a cluster key, and there is none.
     #[error(
         "this cluster has no key, so it has no tokens, and whoever reaches it may do everything. For a single `belfry node`, run \
@@ -394,6 +411,12 @@ impl ApiError {
                 Row::new(Code::NotFound, "OWNER_NOT_FOUND").with("name", names::owner_name(key))
             }
             ApiError::SetRefused(_) => Row::new(Code::FailedPrecondition, "SET_REFUSED"),
+            ApiError::PoolPaused { pool } => {
+                Row::new(Code::FailedPrecondition, "POOL_PAUSED").with("pool", pool)
+            }
+            ApiError::NamespaceHasPools { namespace } => {
+                Row::new(Code::FailedPrecondition, "NAMESPACE_HAS_POOLS").with("namespace", namespace)
+            }
             ApiError::NoKey => Row::new(Code::FailedPrecondition, "NO_CLUSTER_KEY"),
             ApiError::ExecutorAway { executor } => {
                 Row::new(Code::Unavailable, "EXECUTOR_AWAY").with("executor", executor).retry(RETRY_LEADER)

@@ -88,6 +88,8 @@ fn errors() -> Vec<ApiError> {
         ApiError::StandingDown { reason: "two clusters".into() },
         ApiError::TimeInDoubt,
         ApiError::NoKey,
+        ApiError::PoolPaused { pool: "gpu".into() },
+        ApiError::NamespaceHasPools { namespace: "team".into() },
         ApiError::TokenNotFound { id: "3f9a2c".into() },
         ApiError::ForwardingFailed { address: "n2:7400".into(), cause: "reset".into() },
         ApiError::DialAgain,

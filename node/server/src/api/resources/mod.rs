@@ -13,7 +13,7 @@ mod sessions;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
-use belfry_core::object::{Declared, Object, ObjectName};
+use belfry_core::object::{Declared, Object, ObjectKind, ObjectName};
 use belfry_core::{Action, Outcome, Rejection, Revision, State};
 use belfry_schedule::Violations;
 
@@ -197,6 +197,12 @@ impl Api {
             }
             _of_the_cluster => caller.administers()?,
         };
+        let mut expected = expected;
+        if matches!(name, ObjectName::Pool(_) | ObjectName::Namespace(_)) {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            let read = self.0.replica.read(|state| state.object(&name).map(opens_no_pool).transpose())?;
+            expected = expected.or(read);
+        }
         let deleted = if validate_only {
             self.barrier(&permit, Freshness::Linearizable).await?;
             let deletable = |state: &State| state.deletable(&name, expected).map(drop);
@@ -209,6 +215,19 @@ impl Api {
             Err(ApiError::Rejected(Rejection::ObjectNotFound { .. })) if allow_missing => Ok(()),
             other => other,
         }
+    }
+}
+
+/// Refuses the deletion of a document that keeps runs out of a pool. Gives the revision that it has checked.
+fn opens_no_pool(object: &Object) -> Result<Revision, ApiError> {
+    match &object.kind {
+        ObjectKind::Pool(pool) if pool.paused.is_some() => {
+            Err(ApiError::PoolPaused { pool: pool.name.to_string() })
+        }
+        ObjectKind::Namespace(namespace) if !namespace.pools.is_empty() => {
+            Err(ApiError::NamespaceHasPools { namespace: namespace.name.to_string() })
+        }
+        _others => Ok(object.revision),
     }
 }
 

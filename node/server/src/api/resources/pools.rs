@@ -1,16 +1,17 @@
 //! `PoolService`.
 
 use arcstr::ArcStr;
+use belfry_core::Rejection;
+use belfry_core::command::RequestKey;
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, Pool, Rate};
 use belfry_core::run::Verdict;
-use belfry_core::{Rejection, Revision, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::pool_service_server::PoolService;
 use belfry_schedule::{Violations, span};
 use tonic::{Request, Response, Status};
 
 use super::{Deletion, Expected, Listing, Putting, RACES_MAX, etag};
-use crate::access::Caller;
+use crate::access::{Caller, Permit};
 use crate::api::encode::{duration, timestamp, verdict};
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
@@ -30,24 +31,37 @@ impl PoolService for Api {
         let declared = self.read_pool(&caller, given, &mut found);
         let given = found.or(declared).map_err(ApiError::from)?;
         let permit = caller.administers().map_err(ApiError::from)?;
-        let is_blind = !matches!(expected, Expected::Only(_)) && given.paused.is_none();
-        let mut races = 0;
-        loop {
-            let (pool, expected) = if is_blind {
-                self.barrier(&permit, Freshness::Linearizable).await?;
-                let (pool, read) = self.0.replica.read(|state| keeping_pause(state, given.clone()));
-                (pool, read.map_or(expected, Expected::Only))
-            } else {
-                (given.clone(), expected)
-            };
-            let (permit, declared, request) = (permit.clone(), Declared::Pool(pool), request_key.clone());
-            match self.put(Putting { permit, declared, expected, request, validate_only }).await {
-                Err(ApiError::Rejected(
-                    Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
-                )) if is_blind && races < RACES_MAX => races += 1,
-                put => return Ok(Response::new(self.encode_pool(&caller, &put?)?)),
+        let name = given.name.clone();
+        let keep_pause = |stored: Option<&Pool>| match stored.and_then(|it| it.paused.as_ref()) {
+            // This caller has read the pause, and means to end it.
+            Some(_) if given.paused.is_none() && matches!(expected, Expected::Only(_)) => {
+                Err(ApiError::PoolPaused { pool: name.to_string() })
             }
-        }
+            pause => Ok(Pool { paused: given.paused.clone().or_else(|| pause.cloned()), ..given.clone() }),
+        };
+        let change = PoolChange { permit, name: name.clone(), expected, request: request_key, validate_only };
+        Ok(Response::new(self.encode_pool(&caller, &self.change_pool(change, keep_pause).await?)?))
+    }
+
+    async fn resume_pool(
+        &self,
+        request: Request<pb::ResumePoolRequest>,
+    ) -> Result<Response<pb::Pool>, Status> {
+        let caller = Caller::of(&request);
+        let mut request = request.into_inner();
+        let mut found = Violations::default();
+        let request_key = request_key(&mut request, &caller, &mut found);
+        let expected = Expected::read("etag", &request.etag, &mut found);
+        let name = found.take("name", names::parse_pool(&request.name, self.name_max()));
+        let name = ArcStr::from(found.or(name).map_err(ApiError::from)?);
+        let permit = caller.administers().map_err(ApiError::from)?;
+        let resume = |stored: Option<&Pool>| match stored {
+            Some(stored) => Ok(Pool { paused: None, ..stored.clone() }),
+            None => Err(Rejection::ObjectNotFound { name: ObjectName::Pool(name.clone()) }.into()),
+        };
+        let validate_only = request.validate_only;
+        let change = PoolChange { permit, name: name.clone(), expected, request: request_key, validate_only };
+        Ok(Response::new(self.encode_pool(&caller, &self.change_pool(change, resume).await?)?))
     }
 
     async fn get_pool(&self, request: Request<pb::GetPoolRequest>) -> Result<Response<pb::Pool>, Status> {
@@ -92,18 +106,44 @@ impl PoolService for Api {
     }
 }
 
-/// Adds the stored pause to a pool that came without a pause and without an etag, and returns the revision that it read.
-///
-/// Such a caller may not know of the pause. But a request that differs from the stored pool in the pause alone has no
-/// other purpose than to resume it, and programs do resume that way.
-fn keeping_pause(state: &State, given: Pool) -> (Pool, Option<Revision>) {
-    let revision = state.object(&ObjectName::Pool(given.name.clone())).map(|object| object.revision);
-    let stored = state.pool(&given.name);
-    let kept = Pool { paused: stored.and_then(|stored| stored.paused.clone()), ..given.clone() };
-    (if stored == Some(&kept) { given } else { kept }, revision)
+/// A request to change a pool.
+struct PoolChange {
+    permit: Permit,
+    name: ArcStr,
+    expected: Expected,
+    request: Option<RequestKey>,
+    validate_only: bool,
 }
 
 impl Api {
+    /// Replaces a pool by an edit of the stored one. Without an etag, it begins again if another change comes in between.
+    async fn change_pool(
+        &self,
+        change: PoolChange,
+        edit: impl Fn(Option<&Pool>) -> Result<Pool, ApiError>,
+    ) -> Result<Object, ApiError> {
+        let PoolChange { permit, name, expected, request, validate_only } = change;
+        let (is_blind, mut races) = (!matches!(expected, Expected::Only(_)), 0);
+        loop {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            let (stored, read) = self.0.replica.read(|state| {
+                let revision = state.object(&ObjectName::Pool(name.clone())).map(|object| object.revision);
+                (state.pool(&name).cloned(), revision.map_or(expected, Expected::Only))
+            });
+            let expected = if is_blind { read } else { expected };
+            // A stale etag must get the log's answer, which for a repeated request is its first result.
+            let stored = stored.map(|it| if read == expected { it } else { Pool { paused: None, ..it } });
+            let (permit, declared, request) =
+                (permit.clone(), Declared::Pool(edit(stored.as_ref())?), request.clone());
+            match self.put(Putting { permit, declared, expected, request, validate_only }).await {
+                Err(ApiError::Rejected(
+                    Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
+                )) if is_blind && races < RACES_MAX => races += 1,
+                put => return put,
+            }
+        }
+    }
+
     fn pool_name(&self, field: &str, name: &str, found: &mut Violations) -> Option<ObjectName> {
         let name = found.take(field, names::parse_pool(name, self.name_max()))?;
         Some(ObjectName::Pool(name.into()))

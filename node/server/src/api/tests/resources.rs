@@ -167,21 +167,59 @@ async fn a_calendar_freezes_and_cannot_go_while_it_is_used() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_new_limit_does_not_end_the_pause_of_a_pool() {
+async fn only_a_resume_ends_the_pause_of_a_pool() {
     let alone = Alone::start().await;
     let put = async |slots, is_paused: bool, etag: &str| {
         let pause = is_paused.then(|| pb::Verdict { reason: "hot".into(), ..Default::default() });
         let pool =
             pb::Pool { name: "pools/gpu".into(), slots, pause, etag: etag.into(), ..Default::default() };
         let request = pb::PutPoolRequest { pool: Some(pool), ..Default::default() };
-        alone.pools().put_pool(request).await.unwrap().into_inner()
+        alone.pools().put_pool(request).await.map(tonic::Response::into_inner)
     };
-    let paused = put(3, true, "").await;
-    let wider = put(5, false, "").await;
+    let paused = put(3, true, "").await.unwrap();
+    put(5, false, "").await.unwrap();
+    let wider = put(5, false, "").await.unwrap();
     assert_eq!((wider.slots, wider.pause), (5, paused.pause));
-    assert_eq!(put(6, false, &wider.etag).await.pause, None, "this caller has read the pause");
-    put(6, true, "").await;
-    assert_eq!(put(6, false, "").await.pause, None, "this request has no other effect");
+    let delete = pb::DeletePoolRequest { name: "pools/gpu".into(), ..Default::default() };
+    for refused in [
+        put(6, false, &wider.etag).await.unwrap_err(),
+        alone.pools().delete_pool(delete.clone()).await.unwrap_err(),
+    ] {
+        assert_eq!(told(&refused), (Code::FailedPrecondition, "POOL_PAUSED".into()));
+    }
+    let resume = async |etag: &str, request_id: &str| {
+        let (name, etag, request_id) = ("pools/gpu".into(), etag.into(), request_id.into());
+        let request = pb::ResumePoolRequest { name, etag, request_id, validate_only: false };
+        alone.pools().resume_pool(request).await.map(tonic::Response::into_inner)
+    };
+    assert_eq!(resume(&paused.etag, "").await.unwrap_err().code(), Code::Aborted);
+    let resumed = resume("", "first").await.unwrap();
+    assert_eq!((resumed.slots, resumed.pause), (5, None));
+    put(5, true, "").await.unwrap();
+    resume("", "first").await.unwrap();
+    assert!(put(5, false, "").await.unwrap().pause.is_some(), "a repeated request ends no later pause");
+    resume("", "second").await.unwrap();
+    alone.pools().delete_pool(delete).await.unwrap();
+    assert_eq!(resume("", "").await.unwrap_err().code(), Code::NotFound);
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_deletion_drops_no_list_of_pools() {
+    let alone = Alone::start().await;
+    let delete_with = async |pools: Vec<String>| {
+        let namespace = Some(pb::Namespace { name: "namespaces/team".into(), pools, ..Default::default() });
+        alone
+            .namespaces()
+            .put_namespace(pb::PutNamespaceRequest { namespace, ..Default::default() })
+            .await
+            .unwrap();
+        let delete = pb::DeleteNamespaceRequest { name: "namespaces/team".into(), ..Default::default() };
+        alone.namespaces().delete_namespace(delete).await
+    };
+    let refused = delete_with(vec!["erp".into()]).await.unwrap_err();
+    assert_eq!(told(&refused), (Code::FailedPrecondition, "NAMESPACE_HAS_POOLS".into()));
+    delete_with(Vec::new()).await.unwrap();
     alone.stop().await;
 }
 
