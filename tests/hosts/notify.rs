@@ -93,7 +93,7 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
     let silent_url = format!("http://{}", silent.local_addr().unwrap());
     let config = format!(
         "[web]\npublic_url = \"https://belfry.example.com\"\n[notify]\nhosts = [\"127.0.0.1\", \"{}\"]\n\
-         [mail]\nserver = \"{smtp}\"\nfrom = \"belfry@example.com\"\ntls = \"none\"\n",
+         [mail]\nserver = \"{smtp}\"\nfrom = \"belfry@example.org\"\ntls = \"none\"\n",
         alertmanager.address
     );
     let setup = (1..=3).fold(Setup::new(3), |setup, node| setup.environment(node, "HTTP_PROXY", &silent_url));
@@ -246,7 +246,7 @@ async fn mail_takes_tls_and_a_password_and_never_falls_back() {
         let (mailpit, smtp) = Real::mailpit(&installed, folder.path(), &flags).await.unwrap();
         std::fs::write(&password, given).unwrap();
         let config = format!(
-            "[mail]\nserver = \"{smtp}\"\nfrom = \"Belfry <belfry@example.com>\"\ntls = \"{tls}\"\nuser = \"ann\"\n\
+            "[mail]\nserver = \"{smtp}\"\nfrom = \"Belfry <belfry@example.org>\"\ntls = \"{tls}\"\nuser = \"ann\"\n\
              password_file = {password:?}\n{trust}\n"
         );
         let cluster = Cluster::start(1, &config).await.unwrap();

@@ -20,7 +20,7 @@ async fn start(smtp: Option<SocketAddr>, hosts: &[String]) -> Cluster {
     let mut config =
         format!("[web]\npublic_url = \"https://belfry.example.com\"\n[notify]\nhosts = {hosts:?}\n");
     if let Some(smtp) = smtp {
-        config += &format!("[mail]\nserver = \"{smtp}\"\nfrom = \"belfry@example.com\"\ntls = \"none\"\n");
+        config += &format!("[mail]\nserver = \"{smtp}\"\nfrom = \"belfry@example.org\"\ntls = \"none\"\n");
     }
     let mut cluster = Cluster::start(1, &config).await.unwrap();
     cluster.wait_for_level().await.unwrap();
