@@ -210,7 +210,12 @@ fn a_life_whose_time_in_doubt_has_the_work_of_a_deleted_item() {
 
 #[test]
 fn lives_that_remove_an_item_during_a_hand_over() {
-    check_both(&[164_121_945, 165_098_393, 165_123_033, 165_224_761]);
+    check_both(&[164_121_945, 165_098_393, 165_123_033, 165_224_761, 201_406_169]);
+}
+
+#[test]
+fn a_life_whose_failed_repeat_lies_between_a_restored_pause_and_its_downstream() {
+    check_both(&[201_337_305]);
 }
 
 #[test]

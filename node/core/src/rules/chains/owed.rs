@@ -74,7 +74,12 @@ impl Step<'_> {
         }
         let periods = self.state.periods_alone(id);
         let before = made_up.iter().map(|it| it.within(Window::new(Window::ALL.start, until)));
-        let skipped = before.flat_map(|it| periods.parts(it, |kind| kind == PeriodKind::PossiblyDone));
+        // A period that is owed for a rerun of its own may still be the excuse of the next schedule.
+        let passes_owed = !self.state.is_before_11();
+        let is_skipped = |kind| {
+            kind == PeriodKind::PossiblyDone || (passes_owed && kind == PeriodKind::PossiblyDoneAndOwed)
+        };
+        let skipped = before.flat_map(|it| periods.parts(it, is_skipped));
         let mut reads = 0;
         let skipped = self.state.without_restored_excuses(id, joined(skipped), &mut reads);
         self.spend(reads / READS_PER_ROW);

@@ -223,7 +223,6 @@ impl State {
         let item = &self.slots[&id].schedule;
         // Only the resume says since when the time of a hand-over is Belfry's.
         let is_handed_over = item.pause.as_ref().is_some_and(|it| !it.is_plain() && it.skipped > 0)
-            && self.slots[&self.declared(id)].schedule.pause.is_some()
             && item.definition.liveness.owes != Owes::Latest
             && !self.is_before_11();
         is_handed_over || (!item.is_removed() && !self.paused_work(id).is_empty())
