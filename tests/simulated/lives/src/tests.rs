@@ -214,8 +214,8 @@ fn lives_that_remove_an_item_during_a_hand_over() {
 }
 
 #[test]
-fn a_life_whose_failed_repeat_lies_between_a_restored_pause_and_its_downstream() {
-    check_both(&[201_337_305]);
+fn lives_whose_restore_lies_between_owed_work_and_its_downstream() {
+    check_both(&[201_337_305, 210_174_009, 214_399_609]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use crate::data::chain::When;
-use crate::data::coverage::{Stretch, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{joined, touches};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -143,7 +143,10 @@ impl State {
                     awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
                 }
                 let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-                for owed in stored.filter(|stretch| stretch.kind.is_failed_or_missed()) {
+                // A restore has put the waiting runs in doubt. If they turn out undone, they need their input as before.
+                let needs_input =
+                    if self.is_before_11() { PeriodKind::is_failed_or_missed } else { PeriodKind::is_owed };
+                for owed in stored.filter(|stretch| needs_input(stretch.kind)) {
                     awaited.insert(Stretch::window(owed));
                     owed_instants.insert(owed.first);
                 }

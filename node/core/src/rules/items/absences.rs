@@ -98,6 +98,9 @@ impl Step<'_> {
         let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
         self.note_missed(id, &owed);
         self.owe_downstream(id, &owed);
+        if !self.state.is_before_11() {
+            self.owe_downstream(id, &self.state.time_of_kind(id, windows, PeriodKind::PossiblyDoneAndOwed));
+        }
     }
 
     /// Books the periods of an absence, inside time that is stored as not done.
