@@ -85,6 +85,7 @@ impl Witness {
 
     /// Expects no new work of an item that an owned list has dropped. Its owed periods stay.
     pub(super) fn retire_item(&mut self, name: &str) {
+        self.want_paused_work(name);
         let last = self.declared(name).newest(u64::MAX);
         let book = self.book_mut(name);
         book.is_retired = true;

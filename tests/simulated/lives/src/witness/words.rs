@@ -5,7 +5,7 @@ use std::ops::Range;
 use belfry_core::backfill::{BackfillMode, BackfillRequest};
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
-use belfry_core::definition::{CompletionAction, UnknownOutcomePolicy};
+use belfry_core::definition::{CompletionAction, Owes, UnknownOutcomePolicy};
 use belfry_core::run::{Resolution, Trigger};
 use belfry_core::schedule::HoldKind;
 use belfry_core::{Action, Definition};
@@ -159,6 +159,7 @@ impl Witness {
     /// Expects no further work of an item. Under `--owes each` its owed periods stay.
     pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
         self.keep_excuses(name);
+        self.want_paused_work(name);
         let keeps_owed = self.declared(name).owes_each() && !dismiss;
         let may_widen = self.declared(name).widens();
         let (now, newest) = (self.last_word_at, self.declared(name).newest(u64::MAX));
@@ -179,6 +180,16 @@ impl Witness {
         book.seconds
             .iter_mut()
             .for_each(|second| second.is_waived |= !keeps_owed || second.is_paused || second.done.is_some());
+    }
+
+    /// Lets a repair run the periods of the present pause of an item that leaves its list (HOLD-2).
+    pub(super) fn want_paused_work(&mut self, name: &str) {
+        let is_wanted = self.has_one_state && self.declared(name).definition.liveness.owes != Owes::Latest;
+        let book = self.book_mut(name);
+        if is_wanted && !book.holds.is_empty() && !book.is_removed {
+            let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
+            inside.for_each(|second| second.is_skipped &= !second.is_paused);
+        }
     }
 
     /// Takes a repeat for one that a person has asked for, whatever its input is.
