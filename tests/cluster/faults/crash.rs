@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use belfry_sdk::pb;
 use belfry_tests::by_hand::{create, trigger, wait_for};
 use belfry_tests::cluster::Cluster;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
 /// API-1: everything acknowledged is there after `kill -9` of every node at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,8 +65,8 @@ async fn a_run_whose_executor_vanished_is_unknown_and_never_starts_again() {
     let begun = std::fs::read_to_string(&journal).unwrap();
     let of_run: Vec<_> = begun.lines().filter_map(|line| line.strip_prefix(&format!("{run} "))).collect();
     assert_eq!(of_run.len(), 1, "RUN-2: {begun}");
-    // End the command here, because its executor was killed and cannot.
-    kill(Pid::from_raw(of_run[0].parse().unwrap()), Signal::SIGKILL).unwrap();
+    let command_line = std::fs::read(format!("/proc/{}/cmdline", of_run[0])).unwrap_or_default();
+    assert!(!command_line.starts_with(b"sleep"), "ORPHAN-1: the command has outlived its executor");
 
     // A change of the leader does not cost a running run its lease.
     let leader = cluster.wait_for_leader().await.unwrap();
