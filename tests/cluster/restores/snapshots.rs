@@ -21,8 +21,7 @@ async fn create_schedules(cluster: &Cluster, nodes: &[u64], journal: &Journal) {
             ["schedule", "create", &name, "--cron", "* * * * * *", "--lease", "2s", "--command", &command];
         cluster.cli(nodes, &create).await.unwrap().ok().unwrap();
     }
-    // This run is running when everything ends, so its outcome stays unknown. Its command goes on after the
-    // executor was killed, until the test removes the folder.
+    // This run is running when everything ends, so its outcome stays unknown.
     let folder = cluster.folder().display();
     let command = format!("{}; while [ -e {folder} ]; do sleep 0.2; done", journal.command());
     let create =
