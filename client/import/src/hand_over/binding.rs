@@ -89,7 +89,30 @@ fn look(run: &TakenOver, source: &str, digest: &str, user: &User) -> Result<(), 
             (looked_at - now()).clamp(0, CRON_HAS_LOOKED).unsigned_abs(),
         ));
     }
-    let is_given_back = host::given_back_at(source).is_some_and(|at| run.nominal_at <= at);
+    let is_given_back = || host::given_back_at(source).is_some_and(|at| run.nominal_at <= at);
+    beside_give_back(is_given_back, |is_given_back| look_at_files(run, source, digest, user, is_given_back))
+}
+
+/// Repeats a refused look if a give-back has come in between. That writes its note first, and then returns the line.
+fn beside_give_back(
+    is_given_back: impl Fn() -> bool,
+    look: impl Fn(bool) -> Result<(), String>,
+) -> Result<(), String> {
+    let was_given_back = is_given_back();
+    match look(was_given_back) {
+        Err(_) if !was_given_back && is_given_back() => look(true),
+        looked => looked,
+    }
+}
+
+fn look_at_files(
+    run: &TakenOver,
+    source: &str,
+    digest: &str,
+    user: &User,
+    is_given_back: bool,
+) -> Result<(), String> {
+    let (is_timer, looked_at) = (systemd::is_timer(source), run.nominal_at + CRON_HAS_LOOKED);
     let objection = match is_timer {
         true if is_given_back => None,
         true => systemd::objection(source, digest),
@@ -125,4 +148,21 @@ fn user_of(name: Option<&str>) -> Result<User, String> {
     let by_name = name.and_then(|name| User::from_name(name).ok()?);
     let found = by_name.or_else(|| User::from_uid(uid?).ok()?);
     found.ok_or_else(|| "not started: its user does not exist on this host".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_give_back_during_the_look_refuses_no_run_that_it_has_left_to_belfry() {
+        for comes_in_between in [true, false] {
+            let has_note = std::cell::Cell::new(false);
+            let look = |is_given_back: bool| {
+                has_note.set(comes_in_between);
+                is_given_back.then_some(()).ok_or_else(|| "its line is active".to_owned())
+            };
+            assert_eq!(beside_give_back(|| has_note.get(), look).is_ok(), comes_in_between);
+        }
+    }
 }
