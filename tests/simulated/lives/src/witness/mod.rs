@@ -162,6 +162,8 @@ struct Second {
     is_merged: bool,
     /// A pause or a freeze has skipped it, and no person has asked for it since.
     is_skipped: bool,
+    /// It came due in a freeze, which goes before a pause.
+    is_frozen: bool,
     /// A person has asked to reprocess it.
     may_redo: bool,
     /// The number of the first repair whose plan had it as owed.
@@ -492,7 +494,7 @@ impl Book {
         for second in self.within(period.start.max(since) + 1..at + 1) {
             second.due_at = Some(at);
             second.due_event = event;
-            second.is_paused = is_paused;
+            (second.is_paused, second.is_frozen) = (is_paused, is_frozen);
             second.is_skipped = (is_paused || is_frozen) && is_plain;
             second.is_waived |= is_frozen;
         }

@@ -159,7 +159,9 @@ impl Witness {
     /// Expects no further work of an item. Under `--owes each` its owed periods stay.
     pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
         self.keep_excuses(name);
-        self.want_paused_work(name);
+        if !dismiss {
+            self.want_paused_work(name);
+        }
         let keeps_owed = self.declared(name).owes_each() && !dismiss;
         let may_widen = self.declared(name).widens();
         let (now, newest) = (self.last_word_at, self.declared(name).newest(u64::MAX));
@@ -188,7 +190,7 @@ impl Witness {
         let book = self.book_mut(name);
         if is_wanted && !book.holds.is_empty() && !book.is_removed {
             let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
-            inside.for_each(|second| second.is_skipped &= !second.is_paused);
+            inside.for_each(|second| second.is_skipped &= !second.is_paused || second.is_frozen);
         }
     }
 
