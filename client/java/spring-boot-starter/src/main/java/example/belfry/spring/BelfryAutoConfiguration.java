@@ -173,8 +173,8 @@ public final class BelfryAutoConfiguration {
   @ConditionalOnBooleanProperty(name = "belfry.log-as-output", matchIfMissing = true)
   static class Output {
     @Bean
-    RunLog belfryRunLog() {
-      return new RunLog();
+    RunLog belfryRunLog(Environment environment) {
+      return new RunLog(environment.containsProperty("belfry.log-as-output"));
     }
   }
 }

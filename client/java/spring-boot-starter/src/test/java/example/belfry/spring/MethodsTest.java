@@ -182,7 +182,7 @@ class MethodsTest {
         .containsEntry("run", run.getName())
         .containsEntry("mdc", run.getName())
         .containsEntry("tenant", "all");
-    assertThat(run.getOutputTail().toStringUtf8()).contains("WARN paid 12 invoices");
+    assertThat(run.getOutputTail().toStringUtf8()).containsPattern("WARN.* paid 12 invoices");
     assertThat(BelfryRun.current()).isEmpty();
   }
 
