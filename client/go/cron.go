@@ -150,7 +150,7 @@ func (c *Cron) begin(ctx context.Context) (link.Config, error) {
 	cluster, clusterErr := c.config.nodes.Cluster()
 	hello, helloErr := c.hello()
 	return link.Config{
-		Cluster: cluster, Hello: hello, Grace: c.config.grace, AcceptsLateSuccess: !c.config.refusesLateSuccess,
+		Cluster: cluster, Hello: hello, Grace: c.config.grace,
 		Logger: c.config.log(), Connected: &c.connected,
 		Work: func(ctx context.Context, offer link.Offer, token uint64) error {
 			return c.handlers[offer.Grant.Handler](ctx, runOf(offer, token))

@@ -36,15 +36,14 @@ type config struct {
 	location  *time.Location
 	logger    *slog.Logger
 
-	slots              uint32
-	grace              time.Duration
-	pool               string
-	name               string
-	labels             map[string]string
-	removed            []string
-	middleware         []func(Handler) Handler
-	refusesLateSuccess bool
-	mistake            error
+	slots      uint32
+	grace      time.Duration
+	pool       string
+	name       string
+	labels     map[string]string
+	removed    []string
+	middleware []func(Handler) Handler
+	mistake    error
 }
 
 func newConfig() config { return config{slots: defaultSlots, grace: defaultGrace} }
@@ -116,7 +115,3 @@ func WithRemoved(names ...string) Option {
 func WithMiddleware(middleware ...func(Handler) Handler) Option {
 	return cronOption(func(c *config) { c.middleware = append(c.middleware, middleware...) })
 }
-
-// WithoutLateSuccess makes an attempt TIMED_OUT even if its handler returns nil after the timeout. Use it if handlers
-// return nil with half of their work done when their context ends.
-func WithoutLateSuccess() Option { return cronOption(func(c *config) { c.refusesLateSuccess = true }) }

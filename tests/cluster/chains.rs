@@ -16,11 +16,16 @@ fn serve(cluster: &Cluster, link: &'static str) -> DropGuard {
     let file =
         std::fs::OpenOptions::new().create(true).append(true).open(cluster.folder().join("witness")).unwrap();
     let fails = AtomicBool::new(link == "extract");
-    let executor = Executor::builder().endpoints(cluster.endpoints()).handler(link, move |_: RunContext| {
-        let has_failed = fails.swap(false, Ordering::Relaxed);
-        (&file).write_all(format!("{link}{} ", if has_failed { ":failed" } else { "" }).as_bytes()).unwrap();
-        std::future::ready(if has_failed { Outcome::failed("no data") } else { Outcome::Succeeded })
-    });
+    let executor = Executor::builder().all_namespaces().endpoints(cluster.endpoints()).handler(
+        link,
+        move |_: RunContext| {
+            let has_failed = fails.swap(false, Ordering::Relaxed);
+            (&file)
+                .write_all(format!("{link}{} ", if has_failed { ":failed" } else { "" }).as_bytes())
+                .unwrap();
+            std::future::ready(if has_failed { Outcome::failed("no data") } else { Outcome::Succeeded })
+        },
+    );
     let stop = CancellationToken::new();
     tokio::spawn(executor.build().unwrap().run(stop.clone().cancelled_owned()));
     stop.drop_guard()

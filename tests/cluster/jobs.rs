@@ -64,7 +64,11 @@ impl Site {
             let handler = JobHandler::new(&access, vec!["apps".to_owned()]).unwrap();
             let handler = handler.absent_for(Duration::from_millis(200));
             let describe = || -> ExecutorBuilder {
-                Executor::builder().endpoints(endpoints.clone()).slots(4).grace(Duration::ZERO)
+                Executor::builder()
+                    .all_namespaces()
+                    .endpoints(endpoints.clone())
+                    .slots(4)
+                    .grace(Duration::ZERO)
             };
             let executor = belfry_executor::jobs(describe(), handler.clone()).build().unwrap();
             let id = executor.id().to_owned();

@@ -151,6 +151,7 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
 
     // While the receivers are away the pool recovers, and another cause opens and closes.
     let executor = Executor::builder()
+        .all_namespaces()
         .endpoints(cluster.endpoints())
         .slots(200)
         .handler("bill", |_: RunContext| async { Outcome::Succeeded })

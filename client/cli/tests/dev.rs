@@ -582,15 +582,14 @@ fn a_drained_executor_ends_and_the_cluster_goes_on() {
 }
 
 #[belfry_limit::test]
-fn an_executor_warns_once_about_the_work_of_another_namespace() {
+fn an_executor_serves_all_namespaces_of_its_pool() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
-    let log = folder.path().join("executor.log");
     let executor = Command::new(env!("CARGO_BIN_EXE_belfry"))
         .env_clear()
         .args(["executor", "-N", "staging", "--name", "all", "--pool", "all", "--endpoint", &dev.endpoint])
         .stdin(Stdio::null())
-        .stderr(std::fs::File::create(&log).unwrap())
+        .stderr(Stdio::null())
         .spawn();
     let mut executor = KilledAtTheEnd(executor.expect("the command can be started"));
     for name in ["staging/invoice", "prod/invoice", "prod/report"] {
@@ -609,9 +608,6 @@ fn an_executor_warns_once_about_the_work_of_another_namespace() {
     }
     assert_eq!(dev.run(&["executor", "drain", "all"]).code, Some(0));
     executor.0.wait().unwrap();
-    let log = std::fs::read_to_string(log).unwrap();
-    let warnings: Vec<_> = log.lines().filter(|line| line.contains("another namespace")).collect();
-    assert!(warnings.len() == 1 && warnings[0].contains("prod/schedules/invoice"), "{log}");
 }
 
 #[belfry_limit::test]

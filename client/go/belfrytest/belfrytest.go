@@ -47,7 +47,7 @@ func Try(ctx context.Context, handler belfry.Handler, run belfry.Run) Result {
 	if handler == nil {
 		panic("belfrytest: the handler is nil: check its name")
 	}
-	current := attempt.New(ctx, attempt.Terms{AcceptsLateSuccess: true})
+	current := attempt.New(ctx, attempt.Terms{})
 	var result Result
 	done := make(chan *belfryv1.Completion, 1)
 	// The handler has a goroutine of its own, because it may call runtime.Goexit.

@@ -145,9 +145,9 @@ def _marked(errors: list[BaseException]) -> tuple[Result, str] | None:
     return None
 
 
-def verdict(run: Run, end: End, accept_late_success: bool) -> tuple[int, str]:
+def verdict(run: Run, end: End) -> tuple[int, str]:
     """The level and the verb of the log line for an end."""
-    is_accepted = accept_late_success and end.result == "succeeded" and not run._attempt.given_up
+    is_accepted = end.result == "succeeded" and not run._attempt.given_up
     if run._attempt.timed_out and end.result != "unknown" and not is_accepted:
         return logging.ERROR, "timed out"
     if end.result == "succeeded":

@@ -114,9 +114,7 @@ class Engine:
         name: str | None,
         labels: Mapping[str, str],
         grace: float,
-        own_namespace: bool,
         namespaces: Sequence[str],
-        accept_late_success: bool,
         declared: DeclaredSet | None,
     ) -> Engine: ...
     def is_connected(self) -> bool: ...

@@ -61,11 +61,8 @@ class _Line:
 class Serving:
     """Carries out the attempts of one engine, from :meth:`begin` to :meth:`end`."""
 
-    def __init__(
-        self, engine: Engine, handlers: Sequence[Handler], around: Around | None, accept_late_success: bool
-    ) -> None:
+    def __init__(self, engine: Engine, handlers: Sequence[Handler], around: Around | None) -> None:
         self.engine, self._handlers, self._around = engine, handlers, around
-        self._accept_late_success = accept_late_success
         self.ended = threading.Event()
         self.totals: dict[str, int] = {}
         self.failure: BaseException | None = None
@@ -175,7 +172,7 @@ class Serving:
         """Logs and reports an end. Returns false if the run had been given up."""
         try:
             if self._runs.pop(run._attempt.key, None) is not None:
-                level, verb = _attempts.verdict(run, end, self._accept_late_success)
+                level, verb = _attempts.verdict(run, end)
                 if _log.isEnabledFor(level):
                     why, error = ("", None) if verb == "succeeded" else _attempts.cause(run, end)
                     self._log_end(run, level, verb, why, error if level >= logging.ERROR else None, end.context)

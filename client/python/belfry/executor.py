@@ -63,13 +63,7 @@ class Executor:
     ``slots`` limits the runs at once, ``labels`` are for schedules that choose their executors, and ``grace`` is the
     time in seconds that runs have when the executor stops.
 
-    With ``own_namespace`` it takes only the runs of the namespace in BELFRY_NAMESPACE, or else of ``default``, and with
-    ``namespaces`` those of the named ones. Without either, an executor that declares schedules takes the runs of its
-    own namespace. Any other takes those of every namespace that uses its pool, and warns at the first foreign run.
-
-    With ``accept_late_success`` a handler that returns after its attempt timeout has succeeded. Without it the attempt
-    is TIMED_OUT and retries apply, because the handler may have returned half done. It is on by default if the
-    executor declares schedules.
+    It takes the runs of ``namespaces``. The default is the namespace in BELFRY_NAMESPACE, or else ``default``.
 
     ``around`` is called with each run, and gives a context manager that goes around its attempt. For coroutines it may
     be an asynchronous one.
@@ -82,12 +76,10 @@ class Executor:
         *,
         slots: int = 1,
         pool: str | None = None,
-        own_namespace: bool = False,
         namespaces: str | Sequence[str] | None = None,
         name: str | None = None,
         labels: Mapping[str, str] | None = None,
         grace: float = 30.0,
-        accept_late_success: bool | None = None,
         token: str | None = None,
         token_file: str | None = None,
         ca: str | None = None,
@@ -100,11 +92,9 @@ class Executor:
             "ca": ca,
         }
         self._slots, self._pool, self._name, self._grace = slots, pool, name, grace
-        self._accept_late_success = accept_late_success
-        self._own_namespace = own_namespace
         self._namespaces = [namespaces] if isinstance(namespaces, str) else list(namespaces or ())
         if namespaces is not None and not self._namespaces:
-            raise ValueError("namespaces is empty: name at least one, or leave it out to take the runs of all")
+            raise ValueError("namespaces is empty: name at least one, or leave it out for the executor's own")
         self._labels = dict(labels or {})
         if inspect.isgeneratorfunction(around) or inspect.isasyncgenfunction(around):
             raise TypeError("around is a generator: add @contextlib.contextmanager or @contextlib.asynccontextmanager")
@@ -280,7 +270,7 @@ class Executor:
 
     def _only_namespace(self) -> str | None:
         """The namespace of the declared schedules, or None if it is that of the environment."""
-        return self._namespaces[0] if len(set(self._namespaces)) == 1 and not self._own_namespace else None
+        return self._namespaces[0] if len(set(self._namespaces)) == 1 else None
 
     def _awaits_answer(self, serving: Serving, until: float) -> bool:
         """True while a start waits for the answer to its declaration. Raises the error that has ended the executor."""
@@ -302,7 +292,6 @@ class Executor:
         functions = [handler.name for handler in self._handlers if not handler.is_coroutine]
         if functions and self._around and inspect.isasyncgenfunction(inspect.unwrap(self._around)):
             raise TypeError(f"around is asynchronous, and the handler {functions[0]!r} is not: use a plain hook")
-        accepts_late = self._declared is not None if self._accept_late_success is None else self._accept_late_success
         engine = Engine(
             self._connection,
             [(handler.name, handler.slots, handler.is_coroutine) for handler in self._handlers],
@@ -311,12 +300,10 @@ class Executor:
             name=self._name,
             labels=self._labels,
             grace=self._grace,
-            own_namespace=self._own_namespace,
             namespaces=self._namespaces,
-            accept_late_success=accepts_late,
             declared=self._declared,
         )
-        self._serving = Serving(engine, list(self._handlers), self._around, accepts_late)
+        self._serving = Serving(engine, list(self._handlers), self._around)
         # A stop may come before the first start, from another thread. A later start is a new life.
         if self._is_stopped and before is None:
             engine.stop()

@@ -53,7 +53,7 @@ pub(crate) struct Engine {
 impl Engine {
     /// `handlers` are a name, a limit of its own, and whether it is a coroutine function.
     #[new]
-    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces, accept_late_success, declared))]
+    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, namespaces, declared))]
     #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn new(
         connection: Connection,
@@ -63,9 +63,7 @@ impl Engine {
         name: Option<String>,
         labels: BTreeMap<String, String>,
         grace: f64,
-        own_namespace: bool,
         namespaces: Vec<String>,
-        accept_late_success: bool,
         declared: Option<&DeclaredSet>,
     ) -> PyResult<Self> {
         let mailbox = |error: std::io::Error| PyOSError::new_err(format!("no socket can be opened: {error}"));
@@ -87,11 +85,6 @@ impl Engine {
         if let Some(name) = name {
             builder = builder.display_name(name);
         }
-        if own_namespace {
-            builder = builder.own_namespace();
-        }
-        builder =
-            if accept_late_success { builder.accept_late_success() } else { builder.refuse_late_success() };
         if let Some(set) = declared {
             builder = builder.declare(&set.owner, set.schedules.clone());
             for name in &set.remove {

@@ -13,9 +13,7 @@ from typing import Any
 
 import belfry
 
-executor = belfry.Executor(
-    slots=8, grace=10, namespaces="conformance", accept_late_success="BELFRY_CONFORMANCE_LATE_SUCCESS" in os.environ
-)
+executor = belfry.Executor(slots=8, grace=10, namespaces="conformance")
 if "BELFRY_CONFORMANCE_DECLARE" in os.environ:
     executor.declare("conformance", [belfry.schedule("nightly", cron="0 2 * * *", handler="succeed")])
 

@@ -44,7 +44,7 @@ def test_a_service_takes_the_runs_of_its_own_namespace(secured: Cluster, monkeyp
     secured.run("account", "set", "both", "--edit", "staging", "--edit", "prod", "--execute", "default")
     token = secured.run("account", "token", "both")
     monkeypatch.setenv("BELFRY_NAMESPACE", "staging")
-    staging = belfry.Executor(secured.endpoint, token=token, own_namespace=True, slots=8)
+    staging = belfry.Executor(secured.endpoint, token=token, slots=8)
     staging.handler("invoice")(lambda: print("staging"))
     prod = belfry.Executor(secured.endpoint, token=token, namespaces="prod")
     prod.handler("invoice")(lambda: print("prod"))

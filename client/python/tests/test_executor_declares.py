@@ -210,26 +210,6 @@ def test_it_takes_only_the_runs_of_its_own_namespace(client: belfry.Client) -> N
 
 
 @pytest.mark.parametrize(
-    ("options", "state", "verb"),
-    [({}, "SUCCEEDED", "succeeded"), ({"accept_late_success": False}, "TIMED_OUT", "timed out")],
-)
-def test_a_late_success_counts_unless_that_is_turned_off(
-    client: belfry.Client, caplog: pytest.LogCaptureFixture, options: dict[str, bool], state: str, verb: str
-) -> None:
-    def late(run: belfry.Run) -> None:
-        while not run.cancelled:
-            time.sleep(0.01)
-
-    caplog.set_level(logging.INFO, "belfry")
-    executor = executor_with(late, "late", **options)
-    executor.declare("shop", [belfry.schedule("late", by_hand=True, handler="late", attempt_timeout=1)])
-    with connected(executor):
-        run = client.trigger("late").wait(PATIENCE)
-    assert run.state == state
-    assert f"{run.name} {verb}" in caplog.text
-
-
-@pytest.mark.parametrize(
     ("owner", "schedules", "remove", "words"),
     [
         ("shop", [belfry.schedule("bill", cron="61 * * * *", handler="bill")], [], "bill: "),

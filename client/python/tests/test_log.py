@@ -67,32 +67,16 @@ def test_a_timeout_is_an_error_and_a_cancel_is_not(node: Node, caplog: pytest.Lo
     assert "await asyncio.sleep(3600)" in (timeout.exc_text or ""), "it shows where the handler was"
 
 
-@pytest.mark.parametrize(("accept", "state"), [(False, "TIMED_OUT"), (True, "SUCCEEDED")])
-def test_a_late_success_counts_or_is_warned_of(
-    node: Node, caplog: pytest.LogCaptureFixture, accept: bool, state: str
-) -> None:
+def test_a_late_success_is_a_success(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     def work(run: belfry.Run) -> None:
         while not run.cancelled:
             time.sleep(0.01)
 
-    client, name = belfry.Client(), f"logged-late-{accept}"
+    client, name = belfry.Client(), "logged-late-success"
     client.ensure(name, handler=name, attempt_timeout=1)
-    with executor_with(work, name, accept_late_success=accept):
-        assert client.trigger(name).wait(60).state == state
-    assert ("set accept_late_success" in caplog.text) != accept
-    assert ("timed out in attempt" in caplog.text) != accept
-
-
-@pytest.mark.parametrize(("namespaces", "warnings"), [(None, 1), ("logged", 0)])
-def test_the_first_run_of_another_namespace_is_warned_of(
-    node: Node, caplog: pytest.LogCaptureFixture, namespaces: str | None, warnings: int
-) -> None:
-    client = belfry.Client(namespace="logged")
-    client.ensure("foreign", handler="logged-foreign")
-    with executor_with(lambda: None, "logged-foreign", namespaces=namespaces):
-        for _ in range(2):
-            assert client.trigger("foreign").wait(60).state == "SUCCEEDED"
-    assert caplog.text.count("the work of another namespace") == warnings
+    with executor_with(work, name):
+        assert client.trigger(name).wait(60).state == "SUCCEEDED"
+    assert "timed out in attempt" not in caplog.text
 
 
 def test_a_hidden_secret_stays_out_of_the_log(node: Node, caplog: pytest.LogCaptureFixture) -> None:

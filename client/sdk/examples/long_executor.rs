@@ -15,7 +15,7 @@ const BATCHES: u32 = 100;
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt().log_internal_errors(false).with_env_filter("info").init();
-    Executor::from_env().own_namespace().slots(8).handler("copy", copy).build()?.run_until_signal().await?;
+    Executor::from_env().slots(8).handler("copy", copy).build()?.run_until_signal().await?;
     Ok(())
 }
 

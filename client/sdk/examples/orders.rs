@@ -44,8 +44,7 @@ async fn main() -> anyhow::Result<()> {
             eprintln!("order {} has no reminder: {error}", order.id);
         }
     }
-    let executor = Executor::from_env().own_namespace().accept_late_success();
-    executor.handler("charge", charge).build()?.run_until_signal().await?;
+    Executor::from_env().handler("charge", charge).build()?.run_until_signal().await?;
     Ok(())
 }
 

@@ -4,8 +4,7 @@ import { existsSync, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Executor, NoRetry, NotStarted, ResultUnknown, type Run, schedule, Unanswered } from "belfry-sdk";
 
-const acceptLateSuccess = "BELFRY_CONFORMANCE_LATE_SUCCESS" in process.env;
-const executor = new Executor({ slots: 8, grace: "10s", namespaces: ["conformance"], acceptLateSuccess });
+const executor = new Executor({ slots: 8, grace: "10s", namespaces: ["conformance"] });
 const textOf = (run: Run) => Buffer.from(run.payload).toString();
 
 /** Runs the code of a handler between the two lines that the judge reads. */

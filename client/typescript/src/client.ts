@@ -6,7 +6,7 @@ import { contract, encode, type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { BelfryError, InvalidArgument, NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
 import { CONSOLE, type Logger } from "./logger.js";
-import { noteClient, ownNamespace } from "./namespaces.js";
+import { ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { ownerIn } from "./owners.js";
 import { invalid, refuseUnknown } from "./refusal.js";
@@ -87,11 +87,10 @@ export class Client {
     refuseUnknown(options, [...CONNECTION, "namespace", "timeout", "logger"]);
     this.#logger = options.logger ?? CONSOLE;
     this.namespace = options.namespace ?? ownNamespace();
-    this.#caller = new.target.transport(options, this.namespace);
+    this.#caller = new.target.transport(options);
   }
 
-  protected static transport(options: ClientOptions, namespace: string): Transport {
-    noteClient(namespace);
+  protected static transport(options: ClientOptions): Transport {
     return new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
   }
 

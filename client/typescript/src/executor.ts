@@ -10,7 +10,7 @@ import { Declaration, declarations, namespaceAmong } from "./declaration.js";
 import * as errors from "./errors.js";
 import { atExit, atSignal } from "./exit.js";
 import { CONSOLE, type Logger } from "./logger.js";
-import { ownNamespace, warningAbout } from "./namespaces.js";
+import { ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { type Declared, noteOwner } from "./owners.js";
 import { withNodeOptions, withoutPreloads } from "./preloads.js";
@@ -23,9 +23,7 @@ export interface ExecutorOptions extends Connection {
   /** The most runs at once. Default: 1. */
   slots?: number | undefined;
   pool?: string | undefined;
-  /** Takes only the runs of the namespace in BELFRY_NAMESPACE, or else of `default`. `declare` implies it. */
-  ownNamespace?: boolean | undefined;
-  /** Takes only the runs of these namespaces. Default: its own with `declare`, or else all that use the pool. */
+  /** Takes the runs of these namespaces. Default: the one in BELFRY_NAMESPACE, or else `default`. */
   namespaces?: readonly string[] | undefined;
   /** Default: host and process. With a name it joins the rosters of `each.executors`, so keep the name across restarts. */
   name?: string | undefined;
@@ -33,11 +31,6 @@ export interface ExecutorOptions extends Connection {
   labels?: Record<string, string> | undefined;
   /** The time that runs have when the executor stops. Default: 30 seconds. */
   grace?: Span | undefined;
-  /**
-   * A handler that returns after its attempt timeout has succeeded. If false, the attempt is TIMED_OUT and retries
-   * apply, because the handler may have returned half done. Default: true with `declare`, and otherwise false.
-   */
-  acceptLateSuccess?: boolean | undefined;
   /** Wraps each attempt, for a span or a database session: `(run, work) => storage.run(session, work)`. */
   around?: Around | undefined;
   /** Default: warnings and errors go to the console. */
@@ -70,13 +63,9 @@ export class Executor {
   #declared: Declared | undefined;
   #serving: Promise<void> | undefined;
   #isConnected = false;
-  #hasWarnedOfNamespace = false;
 
   constructor(options: ExecutorOptions = {}) {
-    refuseUnknown(options, [
-      ...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace",
-      "acceptLateSuccess", "around", "logger",
-    ]);
+    refuseUnknown(options, [...CONNECTION, "slots", "pool", "namespaces", "name", "labels", "grace", "around", "logger"]);
     this.#options = options;
     this.#logger = options.logger ?? CONSOLE;
   }
@@ -110,18 +99,15 @@ export class Executor {
    * All processes of a role must give the same set, so take no value from the clock or the host.
    * A payload counts as its JSON text, so build it with the same order of keys in each process.
    *
-   * The executor takes only the runs of its own namespace, and accepts late successes. A schedule
-   * stays while any process of the owner declares it. The reminders that this process sets from now on belong to the owner.
+   * A schedule stays while any process of the owner declares it.
+   * The reminders that this process sets from now on belong to the owner.
    */
   declare(owner: string, schedules: Iterable<NamedSchedule>, options: Pick<DeclareOptions, "remove"> = {}): void {
     refuseUnknown(options, ["remove"]);
     if (declarations.has(this)) throw invalid("declare", "an executor declares one set: give all schedules in one call");
     if (this.#serving) throw invalid("declare", "comes too late: declare the schedules before `run`");
-    if (this.#options.ownNamespace === false && !this.#options.namespaces) {
-      throw invalid("ownNamespace", "is false, but an executor that declares cannot serve all namespaces: give `namespaces`");
-    }
     // A mistake shows now. `run` reads BELFRY_NAMESPACE again, because a program may load its variables in between.
-    const namespace = namespaceAmong(this.#namedNamespaces());
+    const namespace = namespaceAmong(this.#namespaces());
     declarations.set(this, new Declaration(owner, [...schedules], options.remove));
     this.#declared = { owner, namespace: this.#options.namespaces ? namespace : undefined };
     noteOwner(this.#declared);
@@ -137,9 +123,8 @@ export class Executor {
   async run(options: { signals?: boolean | undefined } = {}): Promise<void> {
     refuseUnknown(options, ["signals"]);
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
-    if (this.#options.ownNamespace ?? declarations.has(this)) this.#checkNamespace(ownNamespace());
     this.#serving = this.#serve(this.#linkData());
-    if (this.#declared) this.#declared.namespace = namespaceAmong(this.#namedNamespaces());
+    if (this.#declared) this.#declared.namespace = namespaceAmong(this.#namespaces());
     void declarations.get(this)?.checkPayloads((warning) => { this.#logger.warn(warning); });
     const undos = [atExit(() => { this.#logAbandoned(); })];
     if (options.signals ?? true) undos.push(atSignal(() => { this.#stopped.abort(); }));
@@ -186,33 +171,24 @@ export class Executor {
     return { result, message, output: Buffer.concat(output).toString(), ...notes };
   }
 
-  /** Warns once if the executor takes runs that its program probably does not expect. */
-  #checkNamespace(namespace: string): void {
-    if (this.#hasWarnedOfNamespace || this.#options.namespaces) return;
-    const warning = warningAbout(namespace);
-    if (!warning) return;
-    this.#hasWarnedOfNamespace = true;
-    this.#logger.warn(warning);
-  }
-
-  #namedNamespaces(): string[] {
-    return [...(this.#options.ownNamespace ? [ownNamespace()] : []), ...(this.#options.namespaces ?? [])];
+  #namespaces(): string[] {
+    return [...(this.#options.namespaces ?? [ownNamespace()])];
   }
 
   #linkData(): LinkData {
     const { slots = 1, pool, labels, name = `${hostname()}-${process.pid}`, grace = "30s", namespaces } = this.#options;
     if (namespaces?.length === 0) {
-      throw invalid("namespaces", "is empty: name at least one, or leave it out to take the runs of all");
+      throw invalid("namespaces", "is empty: name at least one, or leave it out for the executor's own");
     }
     const limited = [...this.#handlers].flatMap(([name, { slots }]) => (slots === undefined ? [] : [[name, slots] as const]));
     const declaration = declarations.get(this);
-    const named = this.#namedNamespaces();
+    const named = this.#namespaces();
     const hello = {
       executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots,
       sendsOutput: true, takesParams: true, knowsItems: true, hasFixedName: this.#options.name !== undefined,
       handlers: [...this.#handlers.keys()],
       handlerSlots: Object.fromEntries(limited),
-      namespaces: declaration && named.length === 0 ? [ownNamespace()] : named,
+      namespaces: named,
       ...(declaration && { declaration: declaration.encodedFor(namespaceAmong(named)) }),
     };
     // A mistake would otherwise show only in the link thread, as a broken stream.
@@ -294,20 +270,14 @@ export class Executor {
     const attempt = new Attempt(factsOf(grant, token), cell, report);
     this.#attempts.set(runId, attempt);
     report({ kind: "started" });
-    this.#checkNamespace(attempt.run.namespace);
     const { error, ...ending } = await attempt.carryOut(code, this.#options.around);
     this.#attempts.delete(runId);
-    const { acceptLateSuccess = declarations.has(this) } = this.#options;
-    report({ kind: "ended", ending, acceptLateSuccess });
+    report({ kind: "ended", ending });
     const cause = Atomics.load(cell, 0);
-    const result = hasTimedOut(cause, ending.result, acceptLateSuccess) ? "timed out" : ending.result;
+    const result = hasTimedOut(cause, ending.result) ? "timed out" : ending.result;
     const text = `run ${grant.run}, attempt ${grant.attempt}: ${result}`;
     if (result === "succeeded" || (result === "cancelled" && cause === Cell.CANCELLED)) this.#logger.info(text);
     else if (result === "not started") this.#logger.warn(`${text}: ${ending.message}`);
     else this.#logger.error(text, error);
-    if (result === "timed out" && ending.result === "succeeded") {
-      const advice = "raise the attempt timeout, or set acceptLateSuccess";
-      this.#logger.warn(`run ${grant.run}: the handler succeeded after its timeout, so a retry may repeat its work: ${advice}`);
-    }
   }
 }

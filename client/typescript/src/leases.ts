@@ -164,7 +164,7 @@ export class Leases {
     } else if (report.kind === "too late") {
       this.#withdraw(entry, { result: "NOT_STARTED", message: "the lease may have been lost before the code could start" });
     } else if (report.kind === "ended") {
-      this.#ended(entry, report.ending, report.acceptLateSuccess);
+      this.#ended(entry, report.ending);
     } else if (report.kind === "output") {
       entry.outputBytes += report.data.length;
       if (entry.output.push(report.data) > BATCH_MAX) tailOf(entry);
@@ -275,12 +275,12 @@ export class Leases {
     return true;
   }
 
-  #ended(entry: Running, { result, message }: Ending, acceptLateSuccess: boolean): void {
+  #ended(entry: Running, { result, message }: Ending): void {
     clearTimeout(entry.timer);
     const cause = Atomics.load(entry.cell, 0);
     let completion = COMPLETIONS[result];
-    // Code that came to a result of its own has that result, unless its time was up.
-    if (hasTimedOut(cause, result, acceptLateSuccess)) {
+    // Code that came to a result of its own has that result, unless it has failed after its time was up.
+    if (hasTimedOut(cause, result)) {
       completion = result === "not started" ? { result: "FAILED", detail: "BLOCKED" } : { result: "TIMED_OUT" };
     }
     if (cause === Cell.CANCELLED && (result === "cancelled" || result === "not started")) completion = { result: "CANCELLED" };

@@ -29,8 +29,8 @@ export interface Ending {
 }
 
 /** TIMEOUT-1. Work that may be done is not retried. `cause` is the value of the attempt's cell. */
-export function hasTimedOut(cause: number, result: Ending["result"], acceptLateSuccess: boolean): boolean {
-  return cause === Cell.TIMED_OUT && result !== "unknown" && !(result === "succeeded" && acceptLateSuccess);
+export function hasTimedOut(cause: number, result: Ending["result"]): boolean {
+  return cause === Cell.TIMED_OUT && result !== "unknown" && result !== "succeeded";
 }
 
 export interface LinkData {
@@ -45,7 +45,7 @@ export type Report =
   | { kind: "output"; data: Uint8Array }
   | { kind: "progress"; text: string }
   | { kind: "extend" }
-  | { kind: "ended"; ending: Ending; acceptLateSuccess: boolean };
+  | { kind: "ended"; ending: Ending };
 
 export type ToLink = { kind: "stop" } | (Report & { runId: string; token: string });
 

@@ -149,18 +149,6 @@ test("a reminder names the one owner that its process declares in its namespace"
   assert.deepEqual(await ownersOf("several", client), [undefined, undefined]);
 });
 
-for (const [acceptLateSuccess, state] of [[undefined, "SUCCEEDED"], [false, "TIMED_OUT"]] as const) {
-  test(`with acceptLateSuccess ${String(acceptLateSuccess)}, a late success is ${state}`, async (t) => {
-    const namespace = `late-${String(acceptLateSuccess)}`;
-    const executor = new Executor({ endpoints, logger: QUIET, namespaces: [namespace], acceptLateSuccess });
-    const handler = executor.handler("slow", async ({ signal }) => { await once(signal, "abort"); });
-    executor.declare("billing", [schedule("slow", { byHand: true, handler, attemptTimeout: "1s" })]);
-    serve(t, executor);
-    await until("it is connected", () => executor.isConnected());
-    assert.equal((await inspector(namespace).client.trigger("slow").wait({ timeout: "1m" })).state, state);
-  });
-}
-
 test("each Hello has the same set, and a sentence is logged once in a row (SET-1)", async (t) => {
   const answer = (notes: string[], warnings: string[]): Reply[] => [{ welcome: { ...WELCOME, declared: { notes, warnings } } }];
   const streams = [
@@ -219,7 +207,6 @@ test("a mistake that needs no cluster throws at once, and an unreadable payload 
   for (const [given, message] of mistakes) {
     assert.throws(() => { executor.declare(...given); }, { name: "InvalidArgument", message });
   }
-  assert.throws(() => release("first", [far("pay")], { ownNamespace: false }), /cannot serve all namespaces/);
 
   const handler = executor.handler("pay", { input: z.date() }, () => undefined);
   executor.declare("billing", [schedule("pay", { at: FAR, handler, payload: FAR })]);

@@ -25,28 +25,16 @@ function trial(work: (run: Run) => unknown, around?: Around) {
   return executor.trial(executor.handler("work", work));
 }
 
-// It comes first: the process must not have a client of its own namespace yet.
-test("an executor warns once about the work of another namespace", async (t) => {
-  const prod = new Client({ endpoints, namespace: "prod" });
-  assert.match(logOf(t, "beside", () => undefined, { ownNamespace: true }).join(), /"default".*namespaces: \["prod"\]/);
-  const own = new Client({ endpoints });
-  const all = logOf(t, "all", () => undefined);
-  const named = logOf(t, "named", () => undefined, { namespaces: ["prod"] });
-  for (const [client, name] of [[own, "all"], [prod, "all"], [prod, "all"], [prod, "named"]] as const) {
-    await client.ensure(name, { handler: name });
-    assert.equal((await client.trigger(name).wait()).state, "SUCCEEDED");
-  }
-  const warnings = [...all, ...named].filter((line) => line.includes("another namespace"));
-  assert.equal(warnings.length, 1);
-  assert.match(warnings.join(), /"prod": set ownNamespace/);
-});
-
-test("a discarded success is logged with its remedy", async (t) => {
-  const client = new Client({ endpoints });
-  const lines = logOf(t, "late", ({ signal }) => once(signal, "abort"));
-  await client.ensure("late", { handler: "late", policies: { attemptTimeout: "1s" } });
-  assert.equal((await client.trigger("late").wait()).state, "TIMED_OUT");
-  assert.match(lines.join(), /succeeded after its timeout.*acceptLateSuccess/);
+test("an executor takes the runs of its own namespace until it names others", async (t) => {
+  const [own, prod] = [new Client({ endpoints }), new Client({ endpoints, namespace: "prod" })];
+  const taken: string[] = [];
+  for (const client of [own, prod]) await client.ensure("pay", { handler: "pay" });
+  const foreign = await prod.trigger("pay");
+  logOf(t, "pay", (run) => taken.push(`own ${run.namespace}`));
+  await own.trigger("pay").wait();
+  logOf(t, "pay", (run) => taken.push(`named ${run.namespace}`), { namespaces: ["prod"] });
+  await prod.wait(foreign.name);
+  assert.deepEqual(taken, ["own default", "named prod"]);
 });
 
 test("a secret stays out of the output, the message and the log", async (t) => {

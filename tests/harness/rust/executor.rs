@@ -35,8 +35,8 @@ pub async fn run(options: ExecutorOptions) -> anyhow::Result<()> {
     let journal = Arc::new(OpenOptions::new().create(true).append(true).open(&options.journal)?);
     let witness = OpenOptions::new().create(true).append(true).open(chain::witness(&options.journal))?;
     let builder = match Credentials::from_env()? {
-        Some(credentials) => Executor::builder().credentials(credentials),
-        None => Executor::builder(),
+        Some(credentials) => Executor::builder().all_namespaces().credentials(credentials),
+        None => Executor::builder().all_namespaces(),
     };
     let executor = builder
         .endpoints(options.endpoints)

@@ -8,7 +8,7 @@ import { Client, Executor, type Run, schedule } from "belfry-sdk";
 
 const { WITNESS = "", SOCKET = "", TENANTS = "", REPORT_EVERY = "1", CRASH } = process.env;
 const version = Number(process.env.VERSION);
-const executor = new Executor(version <= 3 ? { slots: 32, ownNamespace: true } : { slots: 32 });
+const executor = new Executor({ slots: 32 });
 const cities = { items: ["berlin", "lyon"] };
 const tenants = { items: TENANTS.split(" ") };
 const overlap = "buffer-all";

@@ -20,7 +20,7 @@ VERSION = int(os.environ["VERSION"])
 TENANTS = os.environ["TENANTS"].split()
 CRASH = os.environ.get("CRASH")
 chance = random.Random(int(os.environ.get("BELFRY_TEST_SEED", "1")))
-executor = belfry.Executor(slots=16, own_namespace=True) if VERSION <= 3 else belfry.Executor(slots=16)
+executor = belfry.Executor(slots=16)
 
 
 def work(run: belfry.Run, name: str, payload: str = "") -> None:

@@ -16,7 +16,8 @@ const HOSTS: usize = 500;
 /// Starts an executor that writes its name and the item of each run into the witness file.
 fn host(endpoints: Vec<String>, name: String, witness: &Path) -> (CancellationToken, JoinHandle<()>) {
     let file = Arc::new(std::fs::OpenOptions::new().create(true).append(true).open(witness).unwrap());
-    let builder = Executor::builder().endpoints(endpoints).display_name(&name).label("role", "web");
+    let builder =
+        Executor::builder().all_namespaces().endpoints(endpoints).display_name(&name).label("role", "web");
     let executor = builder.handler("rotate", move |run: RunContext| {
         (&*file).write_all(format!("{name} {}\n", run.item.unwrap()).as_bytes()).unwrap();
         std::future::ready(Outcome::Succeeded)

@@ -7,6 +7,8 @@ rm -rf "$crate"
 tests/harness/releases/examples.sh "$crate/src/bin" client/sdk/examples
 # The guest's program in the same build folder is named `service`, too.
 for file in "$crate"/src/bin/*.rs; do mv "$file" "${file%/*}/released_${file##*/}"; done
+# The changelog's step.
+sed -i 's/\.own_namespace()//; s/\.accept_late_success()//' "$crate"/src/bin/*.rs
 cp Cargo.lock "$crate"
 cat >"$crate/Cargo.toml" <<'TOML'
 [package]

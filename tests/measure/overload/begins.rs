@@ -33,8 +33,9 @@ pub(super) struct ExecutorOptions {
 /// Begins runs until SIGTERM: each is a line `SCHEDULE SCHEDULED_MS BEGUN_MS`.
 pub(super) async fn run(options: ExecutorOptions) -> anyhow::Result<()> {
     let record = Arc::new(OpenOptions::new().create(true).append(true).open(&options.record)?);
-    let builder =
-        Credentials::from_env()?.into_iter().fold(Executor::builder(), ExecutorBuilder::credentials);
+    let builder = Credentials::from_env()?
+        .into_iter()
+        .fold(Executor::builder().all_namespaces(), ExecutorBuilder::credentials);
     let executor = builder
         .endpoints(options.endpoints)
         .slots(options.slots)

@@ -74,7 +74,7 @@ fn serve(cluster: &Cluster, latest_ms: Arc<AtomicI64>, failures: Arc<AtomicUsize
         failures.fetch_add(1, Ordering::Relaxed);
         std::future::ready(Outcome::failed("the database is down"))
     };
-    let executor = Executor::builder().endpoints(cluster.endpoints()).slots(1000);
+    let executor = Executor::builder().all_namespaces().endpoints(cluster.endpoints()).slots(1000);
     tokio::spawn(executor.handler("tick", tick).handler("fail", fail).build()?.run(std::future::pending()));
     Ok(())
 }

@@ -43,7 +43,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         patch.setenv("BELFRY_NAMESPACE", "shop")
         patch.setenv("BELFRY_TOKEN_FILE", str(reader.folder / "shop.token"))
         shop = Shop(reader, importlib.import_module("sdks.http.apps.customers"))
-        executor = belfry.Executor(own_namespace=True)
+        executor = belfry.Executor()
         executor.handler("digest")(shop.digest)
         thread = threading.Thread(target=executor.run)
         thread.start()

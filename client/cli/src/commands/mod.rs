@@ -141,7 +141,7 @@ impl Context {
 
 /// An executor that dials these nodes.
 pub(crate) fn executor_of(endpoints: &[String], credentials: Option<Credentials>) -> ExecutorBuilder {
-    let builder = Executor::builder().endpoints(endpoints.iter().cloned()).expected_namespace(None);
+    let builder = Executor::builder().endpoints(endpoints.iter().cloned()).all_namespaces();
     match credentials {
         Some(credentials) => builder.credentials(credentials),
         None => builder,

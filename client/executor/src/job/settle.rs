@@ -45,10 +45,7 @@ pub(super) fn settle_once_reported(
     let is_late = matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
     let may_be_retried = is_late && run.attempt < run.max_attempts;
     let ending = match outcome {
-        // The cluster knows only a timeout. The next attempt finds the Job, and that nothing is left to do.
-        Outcome::SucceededWith { .. } if may_be_retried => return,
         Outcome::SucceededWith { .. } if is_outlived => Ending::Outlived,
-        Outcome::SucceededWith { .. } if is_late => Ending::Failed,
         // The name belongs to the Job of the next try.
         Outcome::NotStarted { .. } if !is_late => return,
         Outcome::Succeeded | Outcome::SucceededWith { .. } => Ending::Succeeded,

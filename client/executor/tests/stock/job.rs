@@ -119,7 +119,7 @@ async fn a_job_is_found_whose_create_was_not_answered_also_when_there_is_no_room
 }
 
 #[belfry_limit::test]
-async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
+async fn a_job_that_succeeds_as_its_time_is_up_has_succeeded() {
     let server = ApiServer::start().await.unwrap();
     let mut first = run("works");
     first.max_attempts = 3;
@@ -130,10 +130,8 @@ async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
     });
     assert!(matches!(ended, Outcome::SucceededWith { .. }), "{ended:?}");
     first.report_trial();
-    let mut second = run("works");
-    (second.attempt, second.max_attempts) = (2, 3);
-    assert!(matches!(outcome(&server, second).await, Outcome::SucceededWith { .. }));
-    assert_eq!((server.started().len(), server.jobs().len()), (1, 1));
+    server.until(|server| server.jobs().is_empty()).await;
+    assert_eq!(server.started().len(), 1);
 }
 
 #[belfry_limit::test]

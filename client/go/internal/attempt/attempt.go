@@ -34,8 +34,7 @@ type Terms struct {
 	// Timeout counts from the start, and from each extension. 0 means no limit.
 	Timeout time.Duration
 	// Longest limits extensions. It counts from the start.
-	Longest            time.Duration
-	AcceptsLateSuccess bool
+	Longest time.Duration
 }
 
 // Attempt is safe for concurrent use.
@@ -193,7 +192,7 @@ func (a *Attempt) finish(err error) *belfryv1.Completion {
 	if a.timer != nil {
 		a.timer.Stop()
 	}
-	completion := ending.completion(told, a.terms.AcceptsLateSuccess)
+	completion := ending.completion(told)
 	a.show(a.mask.rest())
 	completion.Message = Message(a.mask.text(completion.Message))
 	completion.OutputTail, completion.OutputBytes = last(a.tail), a.written

@@ -130,11 +130,11 @@ func inner(err error) []error {
 }
 
 // completion gives the most cautious result. `told` is the cause for which the code was told to end, or nil.
-func (e ending) completion(told error, acceptsLateSuccess bool) *belfryv1.Completion {
-	isLate := errors.Is(told, ErrTimedOut)
-	if !e.hasFailed && (!isLate || acceptsLateSuccess) {
+func (e ending) completion(told error) *belfryv1.Completion {
+	if !e.hasFailed {
 		return &belfryv1.Completion{Result: belfryv1.Completion_SUCCEEDED}
 	}
+	isLate := errors.Is(told, ErrTimedOut)
 	c := &belfryv1.Completion{Result: belfryv1.Completion_FAILED, Message: e.words(told)}
 	switch {
 	// An unanswered request that must not be sent again stays unknown.

@@ -19,9 +19,6 @@ import (
 
 func main() {
 	options := []belfry.Option{belfry.WithSlots(8), belfry.WithGrace(10 * time.Second), belfry.WithNamespace("conformance")}
-	if _, ok := os.LookupEnv("BELFRY_CONFORMANCE_LATE_SUCCESS"); !ok {
-		options = append(options, belfry.WithoutLateSuccess())
-	}
 	c := belfry.NewCron("", options...)
 	if _, ok := os.LookupEnv("BELFRY_CONFORMANCE_DECLARE"); ok {
 		c = belfry.NewCron("conformance", options...)

@@ -258,9 +258,8 @@ func (l *leases) answered(e *entry, answer *belfryv1.BeginReply) bool {
 	default:
 		l.started.add(e.Offer)
 		e.state, e.attempt = running, attempt.New(l.values, attempt.Terms{
-			Timeout:            duration(e.Grant.AttemptTimeoutMs),
-			Longest:            duration(l.welcome.AttemptMaxMs),
-			AcceptsLateSuccess: l.AcceptsLateSuccess,
+			Timeout: duration(e.Grant.AttemptTimeoutMs),
+			Longest: duration(l.welcome.AttemptMaxMs),
 		})
 	}
 	return e.state == running

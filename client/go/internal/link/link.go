@@ -35,10 +35,9 @@ var ErrUnreported = errors.New("runs were not reported, and may become UNKNOWN")
 type Config struct {
 	Cluster *nodes.Cluster
 	// Hello has the fields that are equal on all streams. Its handlers are sorted.
-	Hello              *belfryv1.Hello
-	Grace              time.Duration
-	AcceptsLateSuccess bool
-	Logger             *slog.Logger
+	Hello  *belfryv1.Hello
+	Grace  time.Duration
+	Logger *slog.Logger
 	// Work is the code of all handlers.
 	Work func(ctx context.Context, offer Offer, fencingToken uint64) error
 	// Connected is true while a leader can make offers.

@@ -4,7 +4,6 @@
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -127,17 +126,6 @@ async fn within_its_time(lease: Lease, told: &Told, abort_after: Duration) -> Ou
     if cancellation == Some(Cancellation::Draining) && told.detail() == Detail::Unspecified {
         told.choose(Detail::Killed);
     }
-    if matches!(cancellation, Some(Cancellation::AttemptTimeout { .. }))
-        && let Some(success @ (Outcome::Succeeded | Outcome::SucceededWith { .. })) = &ended
-    {
-        if told.shared.accepts_late_success.load(Ordering::Relaxed) {
-            return success.clone();
-        }
-        tracing::warn!(
-            "the handler succeeded after its timeout, so a retry may repeat its work: raise the attempt timeout, or \
-             set accept_late_success in an SDK"
-        );
-    }
     reported(cancellation.as_ref(), ended, told.detail())
 }
 
@@ -206,6 +194,8 @@ fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>, chosen:
     let separator = if last_words.is_empty() { "" } else { ": " };
     let message = format!("{cancellation}{separator}{last_words}");
     match (cancellation, ended) {
+        // A retry would do the work again.
+        (_, success @ (Outcome::Succeeded | Outcome::SucceededWith { .. })) => success,
         // No work was cut short.
         (Cancellation::AttemptTimeout { .. }, Outcome::NotStarted { .. }) => Outcome::failed(message),
         // RESULT-8: a timeout is retried, and this work may be done.
@@ -330,7 +320,7 @@ mod tests {
         let ended = Some(Outcome::failed("killed by signal 15 (SIGTERM)"));
         let message = "attempt timeout of 2s passed: killed by signal 15 (SIGTERM)".to_owned();
         assert_eq!(reported(Some(&timeout), ended), Outcome::TimedOut { message });
-        assert!(matches!(reported(Some(&timeout), Some(Outcome::Succeeded)), Outcome::TimedOut { .. }));
+        assert_eq!(reported(Some(&timeout), Some(Outcome::Succeeded)), Outcome::Succeeded);
         let draining = Cancellation::Draining;
         assert_eq!(reported(Some(&draining), Some(Outcome::Succeeded)), Outcome::Succeeded);
         for ended in [None, Some(Outcome::cancelled("at row 7"))] {

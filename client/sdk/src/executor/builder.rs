@@ -55,9 +55,8 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     handler_slots: Vec<(String, u32)>,
     labels: Vec<(String, String)>,
     namespaces: BTreeSet<String>,
-    expected_namespace: Option<String>,
+    takes_all_namespaces: bool,
     declaration: Declaration,
-    accepts_late_success: Option<bool>,
     grace: Option<Duration>,
     abort_after: Option<Duration>,
     connect_timeout: Option<Duration>,
@@ -180,9 +179,8 @@ impl<Results> ExecutorBuilder<Results> {
             handler_slots: Vec::new(),
             labels: Vec::new(),
             namespaces: BTreeSet::new(),
-            expected_namespace: Some(crate::client::namespace_from_env()),
+            takes_all_namespaces: false,
             declaration: Declaration::default(),
-            accepts_late_success: None,
             grace: None,
             abort_after: None,
             connect_timeout: None,
@@ -218,8 +216,7 @@ impl<Results> ExecutorBuilder<Results> {
     /// Makes these the schedules of an owner, usually the service, for as long as this code runs.
     ///
     /// A new set comes into force when its first executor connects. After a roll-back the former set returns by itself, a
-    /// minute after the last executor of the new one. The executor takes the runs of its [own namespace](Self::own_namespace),
-    /// and [accepts late successes](Self::accept_late_success). [`Executor::run`] fails if the cluster refuses the set at the start.
+    /// minute after the last executor of the new one. [`Executor::run`] fails if the cluster refuses the set at the start.
     /// Reminders that this process sets after [`Self::build`] go only to the executors of this owner.
     ///
     /// ```
@@ -254,26 +251,19 @@ impl<Results> ExecutorBuilder<Results> {
         self
     }
 
-    /// Takes only the runs of the namespace in `BELFRY_NAMESPACE`, or else of `default`: the namespace of
-    /// [`Client::from_env`](crate::Client::from_env). Without this the executor takes the runs of every namespace that
-    /// uses its pool and the name of one of its handlers, and warns at the first run of another namespace.
-    #[must_use]
-    pub fn own_namespace(self) -> Self {
-        self.namespace(crate::client::namespace_from_env())
-    }
-
-    /// Takes only the runs of this namespace, and of those that further calls add.
+    /// Takes the runs of this namespace, and of those that further calls add. Default: the namespace in `BELFRY_NAMESPACE`, or
+    /// else `default`, as for [`Client::from_env`](crate::Client::from_env).
     #[must_use]
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespaces.insert(namespace.into());
         self
     }
 
-    /// An executor that takes the runs of all namespaces warns at its first run outside this one. `None` turns the
-    /// warning off. Default: the namespace of [`ExecutorBuilder::own_namespace`].
+    /// Serves the whole pool, as `belfry executor` does, unless it names a [namespace](Self::namespace) or declares schedules.
+    /// This is for handlers whose payload says all that they do: a staging copy of a service would take production's runs.
     #[must_use]
-    pub fn expected_namespace(mut self, namespace: Option<&str>) -> Self {
-        self.expected_namespace = namespace.map(str::to_owned);
+    pub fn all_namespaces(mut self) -> Self {
+        self.takes_all_namespaces = true;
         self
     }
 
@@ -316,24 +306,6 @@ impl<Results> ExecutorBuilder<Results> {
     #[must_use]
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = Some(grace);
-        self
-    }
-
-    /// Counts a success after the attempt timeout as a success. Use it if all handlers return an error when they stop early.
-    ///
-    /// Take a timeout of 60 s and a handler that returns `Ok` after 62 s. By default the attempt is TIMED_OUT and is
-    /// retried, because the handler may have returned half done. With this option the run has SUCCEEDED. The handler is
-    /// still dropped [`ExecutorBuilder::abort_after`] past the timeout.
-    #[must_use]
-    pub fn accept_late_success(mut self) -> Self {
-        self.accepts_late_success = Some(true);
-        self
-    }
-
-    /// Counts a success after the attempt timeout as TIMED_OUT, although the executor [declares](Self::declare) schedules.
-    #[must_use]
-    pub fn refuse_late_success(mut self) -> Self {
-        self.accepts_late_success = Some(false);
         self
     }
 
@@ -425,7 +397,10 @@ impl<Results> ExecutorBuilder<Results> {
             return Err(ExecutorError::NoHandlers);
         }
         let handler_slots = check_handler_slots(self.handler_slots, slots, &handlers)?;
-        let declaration = self.declaration.encode(&mut self.namespaces)?;
+        if self.namespaces.is_empty() && !(self.takes_all_namespaces && self.declaration.sets.is_empty()) {
+            self.namespaces.insert(crate::client::namespace_from_env());
+        }
+        let declaration = self.declaration.encode(&self.namespaces)?;
         let named =
             self.namespaces.iter().try_for_each(|name| check_segment("namespace", name, NAME_BYTES_MAX));
         named.map_err(|error| ExecutorError::Namespace { cause: error.to_string() })?;
@@ -443,9 +418,7 @@ impl<Results> ExecutorBuilder<Results> {
             handlers,
             handler_slots,
             labels: check_labels(self.labels)?,
-            expected_namespace: if self.namespaces.is_empty() { self.expected_namespace } else { None },
             namespaces: self.namespaces,
-            accepts_late_success: self.accepts_late_success.unwrap_or(!declaration.is_empty()),
             declaration,
             grace: self.grace.unwrap_or(GRACE),
             abort_after: self.abort_after.unwrap_or(attempt::ABORT_AFTER),
@@ -527,6 +500,15 @@ mod tests {
     #[test]
     fn two_executors_have_two_ids() {
         assert_ne!(complete().build().unwrap().id(), complete().build().unwrap().id());
+    }
+
+    #[test]
+    fn it_takes_its_own_namespace_until_it_names_others() {
+        let taken = |builder: ExecutorBuilder| Vec::from_iter(builder.build().unwrap().config.namespaces);
+        assert_eq!(taken(complete()), [crate::client::namespace_from_env()]);
+        assert_eq!(taken(complete().namespace("a").namespace("b")), ["a", "b"]);
+        assert_eq!(taken(complete().all_namespaces().namespace("a")), ["a"]);
+        assert!(taken(complete().all_namespaces()).is_empty());
     }
 
     #[test]

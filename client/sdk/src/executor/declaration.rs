@@ -21,8 +21,8 @@ pub(super) struct Declaration {
 }
 
 impl Declaration {
-    /// The bytes for Hello, or none without a set. An executor that names no namespace gets that of its owner.
-    pub(super) fn encode(mut self, namespaces: &mut BTreeSet<String>) -> Result<Bytes, ExecutorError> {
+    /// The bytes for Hello, or none without a set.
+    pub(super) fn encode(mut self, namespaces: &BTreeSet<String>) -> Result<Bytes, ExecutorError> {
         let refuse = |cause: String| Err(ExecutorError::Declaration { cause });
         let Some((owner, schedules)) = self.sets.pop() else {
             return match self.removed.first() {
@@ -32,9 +32,6 @@ impl Declaration {
         };
         if !self.sets.is_empty() {
             return refuse("an executor declares one set: give all schedules in one call".to_owned());
-        }
-        if namespaces.is_empty() {
-            namespaces.insert(crate::client::namespace_from_env());
         }
         let namespace = match namespaces.first() {
             Some(only) if namespaces.len() == 1 => only.clone(),
@@ -90,26 +87,26 @@ impl Answer {
 mod tests {
     use super::*;
 
-    fn encoded(schedule: Schedule, namespaces: &[&str]) -> Result<(String, BTreeSet<String>), String> {
-        let mut namespaces = namespaces.iter().map(ToString::to_string).collect();
+    fn encoded(schedule: Schedule, namespaces: &[&str]) -> Result<String, String> {
+        let namespaces = namespaces.iter().map(ToString::to_string).collect();
         let declaration =
             Declaration { sets: vec![("shop".to_owned(), vec![schedule])], removed: Vec::new() };
-        let bytes = declaration.encode(&mut namespaces).map_err(|error| error.to_string())?;
-        Ok((pb::DeclareSchedulesRequest::decode(bytes).unwrap().name, namespaces))
+        let bytes = declaration.encode(&namespaces).map_err(|error| error.to_string())?;
+        Ok(pb::DeclareSchedulesRequest::decode(bytes).unwrap().name)
     }
 
     #[test]
     fn a_set_belongs_to_the_namespace_whose_runs_the_executor_takes() {
         let pay = || Schedule::cron("@daily").handler("pay", &());
         let own = crate::client::namespace_from_env();
-        assert_eq!(encoded(pay(), &[]), Ok((format!("namespaces/{own}/owners/shop"), [own].into())));
-        assert_eq!(encoded(pay(), &["a"]).unwrap().0, "namespaces/a/owners/shop");
+        assert_eq!(encoded(pay(), &["a", &own]), Ok(format!("namespaces/{own}/owners/shop")));
+        assert_eq!(encoded(pay(), &["a"]).unwrap(), "namespaces/a/owners/shop");
         assert!(encoded(pay(), &["a", "b"]).unwrap_err().contains("set BELFRY_NAMESPACE"));
     }
 
     #[test]
     fn a_mistake_names_its_schedule() {
-        let error = encoded(Schedule::cron("61 * * * *").handler("pay", &()), &[]).unwrap_err();
+        let error = encoded(Schedule::cron("61 * * * *").handler("pay", &()), &["a"]).unwrap_err();
         assert!(error.contains("pay: "), "{error}");
     }
 }

@@ -108,11 +108,8 @@ pub(crate) struct Config {
     labels: BTreeMap<String, String>,
     /// The namespaces whose runs it takes. Empty: all.
     namespaces: BTreeSet<String>,
-    /// A run outside this namespace gets a warning. The first such run clears it.
-    expected_namespace: Option<String>,
     /// The schedules of the program, as Hello carries them. Empty if it declares none.
     declaration: Bytes,
-    accepts_late_success: bool,
     grace: Duration,
     abort_after: Duration,
     connect_timeout: Duration,

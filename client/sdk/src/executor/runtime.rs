@@ -15,7 +15,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -94,7 +93,6 @@ impl Runtime {
         let is_successor = !taken_up.is_empty();
         let link = Link::new(&config, directory, &leases);
         let shared = leases.shared();
-        shared.accepts_late_success.store(config.accepts_late_success, Ordering::Relaxed);
         // This is the only place that sets it.
         let _ = shared.executor_id.set(config.executor_id.clone());
         if let Some(observer) = config.observer.clone() {
@@ -329,14 +327,6 @@ impl Runtime {
     fn start(&mut self, lease: Lease) {
         self.summary.started += 1;
         let run = &lease.offer.run;
-        if let Some(own_namespace) = self.config.expected_namespace.take_if(|own| *own != run.namespace()) {
-            tracing::warn!(
-                %run,
-                own_namespace,
-                "this executor runs the work of another namespace: limit it with own_namespace in an SDK, or with \
-                 --allow-namespace"
-            );
-        }
         let span = tracing::info_span!(
             "run",
             %run,

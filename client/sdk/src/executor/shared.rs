@@ -5,7 +5,6 @@
 //!
 //! - SHARED-1: an attempt that was started reports exactly once how it ended, whatever happened to it.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
@@ -35,8 +34,6 @@ pub(super) struct Shared {
     pub(super) noted: Notify,
     /// The longest time that an attempt may take in all, as the present leader allows it.
     pub(super) attempt_max: AttemptMax,
-    /// A success counts even after the attempt timeout.
-    pub(super) accepts_late_success: AtomicBool,
     /// Ended attempts that the runtime has not taken: at most one for each slot.
     ended: Watched<Vec<Ended>>,
     /// The instant until which the executor declines offers, if a run asked for that.

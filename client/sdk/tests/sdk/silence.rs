@@ -95,6 +95,7 @@ async fn an_executor_moves_before_its_welcome_and_after_it() {
         let (mut silent, mut other) = (FakeLeader::start().await, FakeLeader::start().await);
         other.health.knows_old_leader();
         let executor = Executor::builder()
+            .all_namespaces()
             .endpoints([SERVICE])
             .dialer(balancer(&[&silent.routes, &other.routes]))
             .handler("h", |_: RunContext| async { Outcome::Succeeded });

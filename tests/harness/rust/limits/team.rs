@@ -102,6 +102,7 @@ impl Team {
     /// Starts an executor.
     pub(super) fn execute(&mut self, name: &str, slots: u32) -> anyhow::Result<()> {
         let builder = Executor::builder()
+            .all_namespaces()
             .endpoints(self.endpoints.clone())
             .credentials(Credentials::token(&self.token)?);
         let mut builder = builder.pool(&self.name).display_name(name).slots(slots);
@@ -129,6 +130,7 @@ impl Team {
         schedules: Vec<belfry_sdk::Schedule>,
     ) -> anyhow::Result<AbortHandle> {
         let builder = Executor::builder()
+            .all_namespaces()
             .endpoints(self.endpoints.clone())
             .credentials(Credentials::token(&self.token)?);
         let builder = builder

@@ -153,6 +153,7 @@ async fn prepare_storm(host: &Host, count: u64) -> anyhow::Result<Prepared> {
         std::future::ready(Outcome::Succeeded)
     };
     let executor = Executor::builder()
+        .all_namespaces()
         .endpoints([ENDPOINT])
         .dialer(host.dialer.clone())
         .connect_timeout(PATIENCE)

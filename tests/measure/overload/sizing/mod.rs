@@ -88,7 +88,7 @@ fn client(cluster: &Cluster) -> anyhow::Result<Client> {
 }
 
 fn executor(cluster: &Cluster) -> anyhow::Result<ExecutorBuilder> {
-    let builder = Executor::builder().endpoints(cluster.endpoints()).slots(1000);
+    let builder = Executor::builder().all_namespaces().endpoints(cluster.endpoints()).slots(1000);
     Ok(match cluster.shown_key() {
         Some(key) => builder.credentials(key.credentials()?),
         None => builder,

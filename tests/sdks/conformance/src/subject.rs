@@ -51,9 +51,6 @@ impl Subject {
         {
             command.env_remove(variable);
         }
-        if need == Some(Need::LateSuccess) {
-            command.env("BELFRY_CONFORMANCE_LATE_SUCCESS", "1");
-        }
         if matches!(need, Some(Need::Declaration { .. })) {
             command.env("BELFRY_CONFORMANCE_DECLARE", "1");
         }

@@ -101,10 +101,7 @@ async fn the_sdk_keeps_all_rules() {
 
 #[tokio::test]
 async fn an_executor_that_was_written_from_the_page_keeps_all_rules() {
-    assert_eq!(
-        passes(BARE).await,
-        ["accepted_results", "lazy_results", "output_on_request", "table_of_results"]
-    );
+    assert_eq!(passes(BARE).await, ["lazy_results", "output_on_request", "table_of_results"]);
 }
 
 #[tokio::test]
@@ -117,10 +114,10 @@ async fn an_executor_without_tls_is_skipped() {
 
 #[tokio::test]
 async fn a_result_that_differs_from_the_table_is_noticed() {
-    let scenario = ALL.iter().find(|scenario| scenario.name == "accepted_results").unwrap();
-    let program = ["env", "-u", "BELFRY_CONFORMANCE_LATE_SUCCESS", SDK].map(str::to_owned);
+    let scenario = ALL.iter().find(|scenario| scenario.name == "table_of_results").unwrap();
+    let program = ["env", "NEVER_LATE=1", SDK].map(str::to_owned);
     let breach = judge(scenario, &program).await.unwrap().breach.unwrap();
-    assert_eq!(breach.expected, "the case `accepted:return` of proto/executors.md is SUCCEEDED");
+    assert_eq!(breach.expected, "the case `late:return` of proto/executors.md is SUCCEEDED");
 }
 
 #[tokio::test]

@@ -49,6 +49,7 @@ impl Place {
         let this = self.clone();
         let user_code = move |run: RunContext| this.clone().carry_out(run);
         let executor = Executor::builder()
+            .all_namespaces()
             .endpoints((1..=self.nodes).map(api))
             .slots(self.slots)
             .display_name(self.host.clone())

@@ -204,7 +204,11 @@ impl Slow<'_> {
             let (worked, record) = (self.worked.clone(), self.record.clone());
             let work = move |run| work(run, long_for, worked.clone(), record.clone());
             self.sim.host(pool, move || {
-                let executor = Executor::builder().endpoints((1..=nodes).map(api)).pool(pool).slots(slots);
+                let executor = Executor::builder()
+                    .all_namespaces()
+                    .endpoints((1..=nodes).map(api))
+                    .pool(pool)
+                    .slots(slots);
                 let executor = executor.handler(HANDLER, work.clone()).dialer(net::sdk_dialer());
                 async move { Ok(executor.build()?.run(std::future::pending::<()>()).await.map(drop)?) }
             });

@@ -56,7 +56,7 @@ pub(crate) struct DevArgs {
     /// ports above, and the dashboard three, if these are free.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7400")]
     api: SocketAddr,
-    /// Allow other hosts to connect if they can reach the --api address: they can run commands here.
+    /// Serve other users of this machine, and other hosts that reach the --api address: they can run commands here.
     #[arg(long)]
     insecure: bool,
     /// Do not create the schedule `hello`.
@@ -83,7 +83,7 @@ pub(crate) fn run(context: &Context, args: DevArgs) -> Result<(), Failure> {
     }
     if !args.api.ip().is_loopback() && !args.insecure {
         return Err(Failure::usage(format!(
-            "other hosts can reach {}, and could run commands here: add --insecure to allow that",
+            "other hosts can reach {}, and could run commands here: add --insecure to allow that, or run `belfry node` with a cluster key",
             args.api
         )));
     }
@@ -126,8 +126,7 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
         .display_name("dev")
         .label("host", "dev")
         .slots(SLOTS);
-    let executor =
-        belfry_executor::stock(builder.expected_namespace(None)).build().map_err(|e| failed(&e))?;
+    let executor = belfry_executor::stock(builder.all_namespaces()).build().map_err(|e| failed(&e))?;
     let mut executing = tokio::spawn(executor.run(shutdown.clone().cancelled_owned()));
 
     let client = Client::connect(ClientOptions::new(cluster.endpoints.clone()))?;

@@ -199,8 +199,7 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
             _ => builder,
         }
     };
-    let dialling = context.executor()?.expected_namespace(Some(&context.global.namespace));
-    let builder = args.handler_slots.iter().fold(describe(dialling, &args), limit);
+    let builder = args.handler_slots.iter().fold(describe(context.executor()?, &args), limit);
     let outputs = args.outputs.open()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_start(&error))?;

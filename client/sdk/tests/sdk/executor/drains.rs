@@ -117,6 +117,7 @@ async fn the_grace_period_may_be_for_ever() {
 async fn a_probe_says_that_a_dropped_executor_takes_no_runs() {
     let mut leader = FakeLeader::start().await;
     let executor = Executor::builder()
+        .all_namespaces()
         .endpoints([leader.endpoint.as_str()])
         .dialer(in_memory())
         .handler("stuck", |_: RunContext| std::future::pending())
@@ -135,6 +136,7 @@ async fn a_probe_says_that_a_dropped_executor_takes_no_runs() {
 async fn the_first_signal_drains_and_the_second_one_ends() {
     let mut leader = FakeLeader::start().await;
     let executor = Executor::builder()
+        .all_namespaces()
         .endpoints([leader.endpoint.as_str()])
         .handler("stuck", |_: RunContext| std::future::pending())
         .build()

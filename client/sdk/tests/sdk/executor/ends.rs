@@ -72,6 +72,19 @@ async fn an_attempt_that_goes_on_extending_itself_ends_at_what_the_cluster_allow
 }
 
 #[belfry_limit::test(paused)]
+async fn a_success_after_the_attempt_timeout_is_a_success() {
+    let mut leader = FakeLeader::start().await;
+    let late = |run: RunContext| async move {
+        run.cancelled.cancelled().await;
+        Outcome::Succeeded
+    };
+    let _subject = Subject::start_with(&leader, |builder| builder.handler("late", late));
+    let mut session = leader.welcomed().await;
+    session.lease(pb::Grant { attempt_timeout_ms: 20, ..grant(7, "late") }, 70).await;
+    assert_eq!(session.completion().await.result(), RunResult::Succeeded);
+}
+
+#[belfry_limit::test(paused)]
 async fn a_run_that_ignores_its_cancellation_is_dropped() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start_with(&leader, |builder| builder.abort_after(Duration::from_millis(20)));
@@ -225,8 +238,12 @@ async fn exec_7_a_panic_of_the_loop_is_an_error_and_stops_the_runs() {
             std::future::pending::<Outcome>().await
         }
     };
-    let executor =
-        Executor::at([leader.endpoint.as_str()]).dialer(in_memory()).handler("waits", waits).build().unwrap();
+    let executor = Executor::at([leader.endpoint.as_str()])
+        .dialer(in_memory())
+        .namespace("n")
+        .handler("waits", waits)
+        .build()
+        .unwrap();
     let probe = executor.probe();
     // The loop polls this future itself.
     let ended = tokio::spawn(executor.run(async {

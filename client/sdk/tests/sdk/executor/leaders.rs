@@ -46,6 +46,7 @@ async fn tries_the_next_node_when_one_is_gone() {
     let gone = FakeLeader::start().await.endpoint.clone();
     let here = leader.endpoint.clone();
     let executor = Executor::builder()
+        .all_namespaces()
         .endpoints([gone, here])
         .dialer(in_memory())
         .handler("h", |_: RunContext| async { Outcome::Succeeded })

@@ -48,6 +48,7 @@ impl Subject {
             }
         };
         let builder = Executor::builder()
+            .all_namespaces()
             .endpoints([leader.endpoint.as_str()])
             .dialer(in_memory())
             .slots(4)

@@ -35,7 +35,8 @@ async fn a_refused_or_expired_token_is_one_error_in_the_log() {
         tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(),
     );
     let mut leader = FakeLeader::start().await;
-    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
+    let builder =
+        Executor::builder().all_namespaces().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
     let executor = builder.handler("work", |_: RunContext| async { Outcome::Succeeded }).build().unwrap();
     let probe = executor.probe();
     let running = tokio::spawn(executor.run(std::future::pending()));

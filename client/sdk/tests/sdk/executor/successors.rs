@@ -29,6 +29,7 @@ async fn an_attempt_that_was_left_is_taken_up_under_the_same_id() {
         Outcome::Succeeded
     };
     let builder = Executor::builder()
+        .all_namespaces()
         .endpoints([leader.endpoint.as_str()])
         .dialer(in_memory())
         .handler("played", goes_on);
@@ -48,7 +49,8 @@ async fn an_attempt_that_was_left_is_taken_up_under_the_same_id() {
 async fn whoever_goes_on_with_an_attempt_makes_way_when_its_executor_is_back() {
     let mut leader = FakeLeader::start().await;
     let (claim, _) = left_behind(&mut leader).await;
-    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
+    let builder =
+        Executor::builder().all_namespaces().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
     let builder = builder.handler("played", |_: RunContext| std::future::pending());
     let ended = tokio::spawn(builder.take_up([claim]).build().unwrap().run(std::future::pending()));
     let session = leader.welcomed().await;

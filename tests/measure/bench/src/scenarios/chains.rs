@@ -100,8 +100,11 @@ impl Chains<'_> {
     /// Executes runs until the cluster has the results of all stages. A stage names schedules or items.
     async fn witness(&self, stages: &[&[String]]) -> anyhow::Result<()> {
         let started = Arc::new(watch::Sender::new(Vec::new()));
-        let mut executor =
-            Executor::builder().endpoints(self.cluster.endpoints()).pool("default").slots(SLOTS);
+        let mut executor = Executor::builder()
+            .all_namespaces()
+            .endpoints(self.cluster.endpoints())
+            .pool("default")
+            .slots(SLOTS);
         for (name, outcome) in [(SUCCEEDS, Outcome::Succeeded), (FAILS, Outcome::failed("as planned"))] {
             let started = started.clone();
             executor = executor.handler(name, move |run: RunContext| {

@@ -34,8 +34,6 @@ pub struct Scenario {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     Handler(&'static str),
-    /// The handler `table`, in an executor that is told to accept late successes.
-    LateSuccess,
     /// An executor that is told to declare schedules, and a first leader that takes them or not.
     Declaration {
         is_taken: bool,
@@ -54,7 +52,6 @@ impl Need {
             Self::Handler(name) => {
                 (!hello.handlers.iter().any(|offered| offered == name), format!("has no handler `{name}`"))
             }
-            Self::LateSuccess => return Self::Handler("table").lacking_in(stage),
             Self::Declaration { .. } => (hello.declaration.is_empty(), "declares no schedules".to_owned()),
             Self::Namespaces => (hello.namespaces.is_empty(), "names no namespaces".to_owned()),
             Self::Output => (!hello.sends_output, "does not set `sends_output`".to_owned()),
@@ -95,7 +92,6 @@ scenarios! {
     runs::output_on_request [Need::Output]: "an executor that offers it sends output while the code runs",
     results::table_of_results [Need::Handler("table")]: "returns, errors and marks end a run as in the SDKs",
     results::lazy_results [Need::Handler("lazy")]: "a returned value whose code has not run is no success",
-    results::accepted_results [Need::LateSuccess]: "an option lets a success count after the timeout",
     offers::unknown_handler: "an offer for a handler that is not there is declined",
     offers::other_namespace [Need::Namespaces]: "an executor that names its namespaces declines the runs of others",
     offers::full: "the slots limit what runs",

@@ -29,17 +29,11 @@ enum Part {
     Common,
     /// Some languages refuse these handlers at compile time.
     Lazy,
-    /// These need an executor that accepts late successes.
-    Accepted,
 }
 
 impl Case {
     fn part(&self) -> Part {
-        match self.name.split_once(':') {
-            Some(("lazy", _)) => Part::Lazy,
-            Some(("accepted", _)) => Part::Accepted,
-            _ => Part::Common,
-        }
+        if self.name.starts_with("lazy:") { Part::Lazy } else { Part::Common }
     }
 }
 
@@ -49,10 +43,6 @@ pub(super) async fn table_of_results(stage: &mut Stage) -> Result<(), Breach> {
 
 pub(super) async fn lazy_results(stage: &mut Stage) -> Result<(), Breach> {
     play(stage, "lazy", Part::Lazy).await
-}
-
-pub(super) async fn accepted_results(stage: &mut Stage) -> Result<(), Breach> {
-    play(stage, "table", Part::Accepted).await
 }
 
 async fn play(stage: &mut Stage, handler: &str, part: Part) -> Result<(), Breach> {
@@ -75,7 +65,7 @@ async fn play(stage: &mut Stage, handler: &str, part: Part) -> Result<(), Breach
 
 async fn start(stage: &mut Stage, handler: &str, case: &Case) -> Result<AttemptId, Breach> {
     let mut grant = stage.grant(handler, case.name);
-    if case.name.starts_with("late:") || case.part() == Part::Accepted {
+    if case.name.starts_with("late:") {
         grant.attempt_timeout_ms = millis(TIMEOUT);
     }
     if case.name == "item" {

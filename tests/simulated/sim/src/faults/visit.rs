@@ -98,8 +98,11 @@ impl Faults {
         let switch = is_back.clone();
         let dialer = net::switched_dialer(move || if switch.load(Ordering::Relaxed) { "" } else { COPY });
         sim.host("visitor", move || {
-            let executor =
-                Executor::builder().endpoints((1..=nodes).map(api)).pool("visitors").display_name("visitor");
+            let executor = Executor::builder()
+                .all_namespaces()
+                .endpoints((1..=nodes).map(api))
+                .pool("visitors")
+                .display_name("visitor");
             let executor =
                 executor.handler(HANDLER, async |_: RunContext| Outcome::Succeeded).dialer(dialer.clone());
             async move { Ok(executor.build()?.run(std::future::pending::<()>()).await.map(drop)?) }

@@ -190,7 +190,6 @@ public final class BelfryService implements AutoCloseable {
     private int slots = 100;
     // The manual's times for supervisors allow for this grace period.
     private Duration grace = Duration.ofSeconds(30);
-    private boolean acceptsLateSuccess = true;
     // The default runs a handler on the thread that launches it, which is one of the SDK's pool.
     private Executor executor = Runnable::run;
 
@@ -281,15 +280,6 @@ public final class BelfryService implements AutoCloseable {
     }
 
     /**
-     * Says whether a handler that returns after its timeout has succeeded. The default is true.
-     * Turn it off if handlers return with half of their work done when they are interrupted.
-     */
-    public Builder acceptLateSuccess(boolean accepts) {
-      this.acceptsLateSuccess = accepts;
-      return this;
-    }
-
-    /**
      * Runs each attempt as a task of this executor, which the service never shuts down. An attempt
      * that it rejects is handed back as not started. Give it a thread for each slot, because a
      * queued attempt holds its lease. The default is a pool of daemon threads.
@@ -327,8 +317,7 @@ public final class BelfryService implements AutoCloseable {
       ClassLoader loader = Thread.currentThread().getContextClassLoader();
       Hello hello = hello(bytesOf(declaration));
       Settings settings =
-          new Settings(
-              cluster(), hello, Map.copyOf(wrapped), executor, loader, grace, acceptsLateSuccess);
+          new Settings(cluster(), hello, Map.copyOf(wrapped), executor, loader, grace);
       Owners.add(ownNamespace(), owner);
       return new BelfryService(settings, declaration);
     }

@@ -119,7 +119,7 @@ public final class Trial {
         new Attempt(
             Offer.of(grant.build()),
             1,
-            new Attempt.Terms(0, true),
+            0,
             (attempt, completion, failure) ->
                 result.set(
                     new Result(

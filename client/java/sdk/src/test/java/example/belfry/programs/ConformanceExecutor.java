@@ -58,7 +58,6 @@ public final class ConformanceExecutor {
         .slots(8)
         .grace(Duration.ofSeconds(10))
         .namespace("conformance")
-        .acceptLateSuccess(System.getenv("BELFRY_CONFORMANCE_LATE_SUCCESS") != null)
         .build()
         .run();
   }

@@ -28,14 +28,6 @@ import java.util.function.Consumer;
 public final class Attempt {
   private static final int NOTE_BYTES_MAX = 256;
 
-  /**
-   * The rules that do not come with the offer.
-   *
-   * @param longestNanos the limit on extensions, from the start
-   * @param acceptsLateSuccess true if a return after the timeout is a success
-   */
-  public record Terms(long longestNanos, boolean acceptsLateSuccess) {}
-
   /** The receiver of the result. */
   @FunctionalInterface
   public interface Reporter {
@@ -45,7 +37,7 @@ public final class Attempt {
 
   private final Offer offer;
   private final long token;
-  private final Terms terms;
+  private final long longestNanos;
   private final Reporter reporter;
   private final long timeoutNanos;
   private final RunOutput output = new RunOutput();
@@ -64,10 +56,10 @@ public final class Attempt {
   private volatile String note = "";
 
   /** Makes an attempt that may wait for a thread as long as it may run. */
-  public Attempt(Offer offer, long token, Terms terms, Reporter reporter) {
+  public Attempt(Offer offer, long token, long longestNanos, Reporter reporter) {
     this.offer = offer;
     this.token = token;
-    this.terms = terms;
+    this.longestNanos = longestNanos;
     this.reporter = reporter;
     long millis = offer.grant().getAttemptTimeoutMs();
     timeoutNanos = millis == 0 ? Nanos.FOREVER : Nanos.ofMillis(millis);
@@ -167,8 +159,7 @@ public final class Attempt {
 
   /** Moves the deadline to one timeout from now (EXTEND-1), within the longest time (EXTEND-2). */
   synchronized void extend() {
-    long wanted =
-        beganAt + Math.min(System.nanoTime() - beganAt + timeoutNanos, terms.longestNanos());
+    long wanted = beganAt + Math.min(System.nanoTime() - beganAt + timeoutNanos, longestNanos);
     if (stop == null && wanted - deadline > 0) {
       deadline = wanted;
       isExtended = true;
@@ -214,7 +205,7 @@ public final class Attempt {
       told = stop;
     }
     Ending ending = Ending.of(failure);
-    Completion.Builder completion = ending.completion(told, terms.acceptsLateSuccess());
+    Completion.Builder completion = ending.completion(told);
     if (failure != null) {
       output.writer().print(ending.trace());
     }

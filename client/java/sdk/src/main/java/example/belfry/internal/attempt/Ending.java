@@ -53,11 +53,11 @@ record Ending(Throwable failure, Set<Mark> marks) {
   }
 
   /** Gives the most cautious result. The stop is null if the code was not told to end. */
-  Completion.Builder completion(Stop stop, boolean acceptsLateSuccess) {
+  Completion.Builder completion(Stop stop) {
     Completion.Builder completion = Completion.newBuilder();
     StopReason reason = stop == null ? null : stop.reason();
     boolean isLate = reason == StopReason.TIMED_OUT;
-    if (failure == null && (!isLate || acceptsLateSuccess)) {
+    if (failure == null) {
       return completion.setResult(Result.SUCCEEDED);
     }
     completion.setResult(Result.FAILED).setMessage(words(stop));

@@ -226,8 +226,7 @@ final class Leases {
 
   private Runner.Start begin(Entry entry) {
     started.add(entry.offer);
-    Attempt.Terms terms =
-        new Attempt.Terms(Nanos.ofMillis(welcome.getAttemptMaxMs()), settings.acceptsLateSuccess());
+    long longestNanos = Nanos.ofMillis(welcome.getAttemptMaxMs());
     Attempt.Reporter reporter =
         (attempt, completion, failure) -> {
           long endedAt = System.nanoTime();
@@ -240,7 +239,7 @@ final class Leases {
               entry.offer, result, message, attempt.output().hasSecrets() ? null : failure);
         };
     entry.state = State.RUNNING;
-    entry.attempt = new Attempt(entry.offer, entry.token, terms, reporter);
+    entry.attempt = new Attempt(entry.offer, entry.token, longestNanos, reporter);
     return new Runner.Start(
         entry.attempt, settings.handlers().get(entry.offer.grant().getHandler()));
   }

@@ -16,7 +16,6 @@ import java.util.concurrent.Executor;
  * @param executor the runner of handlers
  * @param classLoader the context class loader of handlers
  * @param grace the time that runs have after the start of a drain
- * @param acceptsLateSuccess true if a return after the timeout is a success
  */
 public record Settings(
     Cluster cluster,
@@ -24,5 +23,4 @@ public record Settings(
     Map<String, Handler> handlers,
     Executor executor,
     ClassLoader classLoader,
-    Duration grace,
-    boolean acceptsLateSuccess) {}
+    Duration grace) {}
