@@ -284,7 +284,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: belfry, severity: critical}
             exp_annotations:
-              summary: "No run starts: the cluster was restored as paused, and waits for `belfry cluster resume`."
+              summary: "No run starts: the cluster was restored, and waits for `belfry cluster resume`."
               runbook: docs/runbooks.md#belfryclusterpaused
       - {alertname: BelfryWentBack, eval_time: 12m, exp_alerts: []}
       - {alertname: BelfryClusterPaused, eval_time: 20m, exp_alerts: []}

@@ -223,7 +223,7 @@ groups:
         expr: max by (job, namespace) (max_over_time(belfry_attention{cause="CLUSTER_PAUSED"}[3m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "No run starts: the cluster was restored as paused, and waits for `belfry cluster resume`."
+          summary: "No run starts: the cluster was restored, and waits for `belfry cluster resume`."
           runbook: docs/runbooks.md#belfryclusterpaused
       - alert: BelfryHandOverOpen
         expr: max by (job, namespace, schedule_namespace) (max_over_time(belfry_attention{cause="OPEN_HAND_OVER"}[3m])) > 0

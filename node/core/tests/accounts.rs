@@ -165,7 +165,6 @@ fn session_1_a_session_ends_with_its_parent() {
         drop_tokens: false,
         at,
         now,
-        skip_until: None,
     });
     assert_eq!(log.state.sessions().count(), 0, "a restore brings back no session");
 }

@@ -370,14 +370,7 @@ impl Life {
         (self.state, self.did_work) = (snapshot, BTreeSet::new());
         let (now, at) = (at(self.now), LogPosition { term: 2, index: self.index });
         let former_cluster = "former".into();
-        self.state.begin_anew(&Restoration {
-            is_paused: false,
-            former_cluster,
-            drop_tokens: false,
-            at,
-            now,
-            skip_until: Some(now),
-        });
+        self.state.begin_anew(&Restoration { is_paused: false, former_cluster, drop_tokens: false, at, now });
         self.fire();
     }
 

@@ -97,7 +97,7 @@ impl World {
     }
 
     /// The state as another cluster reads it from a snapshot.
-    fn restored(&self, now: i64, skip_until: Option<i64>) -> World {
+    fn restored(&self, now: i64) -> World {
         let records = self.state.blocks().into_iter().flat_map(|block| self.state.block(block));
         let mut state = State::restore(records.collect::<Vec<_>>()).unwrap();
         let index = counter_after_restore(self.index, at(now));
@@ -107,7 +107,6 @@ impl World {
             drop_tokens: false,
             at: LogPosition { term: 1, index },
             now: at(now),
-            skip_until: skip_until.map(at),
         };
         state.begin_anew(&restoration);
         assert_eq!(state.violations(), []);
@@ -154,7 +153,7 @@ fn restore_1_what_waited_and_what_came_since_does_not_begin() {
     );
     let manual = world.state.runs_from(RunId(0)).last().unwrap().id;
 
-    let mut restored = world.restored(45, Some(45));
+    let mut restored = world.restored(45);
     assert_eq!(restored.told(due), ("SKIPPED", Some(Reason::Restored)));
     assert_eq!(restored.told(manual), ("SKIPPED", Some(Reason::Restored)));
     assert_eq!(restored.state.ready().len(), 0);
@@ -169,23 +168,8 @@ fn restore_1_what_waited_and_what_came_since_does_not_begin() {
     assert_eq!(restored.state.ready().len(), 1);
     assert!(restored.state.schedule(other).is_some());
     // The next restart of the node keeps that.
-    let again = restored.restored(51, Some(51));
+    let again = restored.restored(51);
     assert_eq!(again.told(next), ("SKIPPED", Some(Reason::Restored)));
-}
-
-#[test]
-fn whoever_knows_that_nothing_began_may_make_up_for_it() {
-    let mut world = World::new();
-    let schedule = world.create("s", 10);
-    let due = world.fire(10, schedule, 10);
-    let mut restored = world.restored(45, None);
-    assert_eq!(restored.told(due).0, "DUE");
-    for nominal in [20, 30, 40] {
-        restored.fire(46, schedule, nominal);
-    }
-    let state = &restored.state;
-    assert_eq!(restored.told(due).0, "MERGED", "COALESCE");
-    assert_eq!(state.runs_from(RunId(0)).filter(|run| run.state.name() == "DUE").count(), 1);
 }
 
 #[test]
@@ -198,7 +182,7 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
     // The former cluster goes on. Its tokens and handles stay below those of the new one.
     let lost = world.fire(20, schedule, 20);
 
-    let mut restored = world.restored(45, Some(15));
+    let mut restored = world.restored(45);
     assert_eq!(restored.told(run).0, "RUNNING");
     assert_eq!(restored.state.run(run).unwrap().state.lease().unwrap().token, token);
     let late = restored.fire(46, schedule, 30);
@@ -213,7 +197,7 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
 #[test]
 fn restore_5_a_restore_raises_a_level_that_is_not_served_and_no_other() {
     for (level, restored) in [(5, 10), (9, 10), (10, 10), (FEATURE_LEVEL, FEATURE_LEVEL)] {
-        assert_eq!(World::at_level(level).restored(45, Some(15)).state.feature_level(), restored);
+        assert_eq!(World::at_level(level).restored(45).state.feature_level(), restored);
     }
 }
 
@@ -222,7 +206,7 @@ fn restore_4_a_backfill_waits_for_somebody_to_look() {
     let mut world = World::new();
     let schedule = world.create("s", 1000);
     world.act(60, Action::CreateBackfill { key: key("s"), request: reprocessing() });
-    let restored = world.restored(70, Some(70));
+    let restored = world.restored(70);
     let backfill = restored.state.backfills_of(schedule).next().unwrap();
     assert!(matches!(backfill.state, BackfillState::Paused(_)), "{backfill:?}");
     assert_eq!(restored.state.advancing().count(), 0);
@@ -243,7 +227,7 @@ fn restore_3_numbers_rise_across_any_restore() {
     let mut last = begin_one(&mut worlds[0], TODAY);
     // Twice from the first cluster, twice from a restored one, and from the first one again.
     for (now, from) in (TODAY + 10..).step_by(10).zip([0, 0, 2, 2, 0]) {
-        let mut restored = worlds[from].restored(now, Some(now));
+        let mut restored = worlds[from].restored(now);
         let numbers = begin_one(&mut restored, now);
         for (number, last) in numbers.into_iter().zip(last) {
             assert!((last + 1_000_000..1 << 53).contains(&number), "{number} after {last}");
@@ -282,7 +266,7 @@ fn restore_3_items_and_backfills_share_no_key_with_those_of_the_former_cluster()
         [item.uid.to_string(), world.state.backfills_of(item.id).next().unwrap().id.to_string()]
     };
     let mut former = World::new();
-    let [mut one, mut other] = [TODAY, TODAY + 10].map(|now| former.restored(now, Some(now)));
+    let [mut one, mut other] = [TODAY, TODAY + 10].map(|now| former.restored(now));
     let parts = [onboard(&mut former, "acme"), onboard(&mut one, "globex"), onboard(&mut other, "initech")];
     assert_eq!(parts.iter().flatten().collect::<std::collections::BTreeSet<_>>().len(), 6, "{parts:?}");
 }
@@ -296,11 +280,11 @@ fn restore_3_numbers_rise_under_a_clock_that_is_behind_the_last_restore() {
 
 #[test]
 fn restore_6_a_line_of_restores_has_one_origin_and_rising_times() {
-    let first = World::new().restored(50, None);
+    let first = World::new().restored(50);
     let restore = |at| Some(Restore { origin: "cluster at 1".into(), at });
     assert_eq!(first.state.last_restore().cloned(), restore(at(50)));
-    assert_eq!(first.restored(60, None).state.last_restore().cloned(), restore(at(60)));
-    let by_a_slow_clock = first.restored(40, None);
+    assert_eq!(first.restored(60).state.last_restore().cloned(), restore(at(60)));
+    let by_a_slow_clock = first.restored(40);
     assert_eq!(by_a_slow_clock.state.last_restore().cloned(), restore(UnixMillis(50_001)));
 }
 

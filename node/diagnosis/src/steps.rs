@@ -423,6 +423,16 @@ pub(crate) fn repair_restored(selection: &str) -> Step {
     )
 }
 
+/// As [`repair_restored`], if executors have told when they last heard from the lost cluster.
+pub(crate) fn repair_restored_after(selection: &str, seen_at: UnixMillis) -> Step {
+    let text = format!(
+        "The executors that stayed up last heard from the lost cluster at {}, and began no run later. If no other executor did, \
+         run the work that was due after that",
+        time(seen_at)
+    );
+    Step { text, ..repair_restored(selection) }
+}
+
 /// Records periods that a restore left possibly done as done.
 pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     advice(

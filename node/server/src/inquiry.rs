@@ -468,6 +468,7 @@ impl Inquiry {
             }),
             snapshot_age_max: self.snapshot_age_max,
             held: self.leader.held_level(),
+            former_seen_at: self.leader.former_seen_at(),
             zone_data: published.map(|day| (belfry_timing::tzdata_version(), UnixMillis(day * 86_400_000))),
         }
     }

@@ -143,26 +143,8 @@ pub struct RestoreOptions {
     pub api: String,
     /// host:port of its node-to-node service.
     pub peer: String,
-    /// The treatment of runs that the former cluster may have begun.
-    pub missed: Missed,
     /// True if all tokens of accounts are revoked.
     pub drop_tokens: bool,
-    /// True if the new cluster starts no run until a person resumes it.
-    pub is_paused: bool,
-}
-
-/// The treatment of runs that the former cluster may have begun after the snapshot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Missed {
-    /// Instants up to this one count as begun. `None` stands for now.
-    Skip(Option<UnixMillis>),
-    /// They count as not begun, and are made up for.
-    CatchUp,
-}
-
-/// Converts milliseconds since the epoch into an instant.
-pub fn instant(unix_millis: i64) -> UnixMillis {
-    UnixMillis(unix_millis)
 }
 
 /// The result of a restore.
@@ -173,7 +155,7 @@ pub struct Restored {
     /// The content of the snapshot.
     pub summary: Summary,
     /// Instants up to this one are not run.
-    pub skip_until: Option<UnixMillis>,
+    pub skip_until: UnixMillis,
     /// The changes to the state.
     pub tally: RestoreTally,
     /// The accounts of the new cluster. The former cluster may have deleted or narrowed them after the snapshot.
@@ -237,13 +219,9 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
     if now >= RESTORE_AT_MAX {
         return Err(OfflineError::ClockAhead);
     }
-    let skip_until = match options.missed {
-        Missed::Skip(until) => Some(until.unwrap_or(now)),
-        Missed::CatchUp => None,
-    };
     let (former_cluster, at) = (summary.info.cluster_id.as_str().into(), backup.new_position(now));
-    let RestoreOptions { drop_tokens, is_paused, .. } = *options;
-    let restoration = Restoration { former_cluster, drop_tokens, at, now, skip_until, is_paused };
+    let drop_tokens = options.drop_tokens;
+    let restoration = Restoration { former_cluster, drop_tokens, at, now, is_paused: true };
     let tally = backup.state.begin_anew(&restoration);
     let cluster_id = ulid::Ulid::generate().to_string();
     let identity = Identity { cluster_id: Some(cluster_id.clone()), node_id: Some(options.node_id) };
@@ -263,7 +241,7 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
     Ok(Restored {
         cluster_id,
         summary,
-        skip_until,
+        skip_until: now,
         tally,
         accounts: accounts(&backup.state, now),
         sealed_channels: sealed_channels(&backup.state),

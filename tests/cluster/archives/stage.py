@@ -116,6 +116,7 @@ def live_a_year(shop: Shop, archive: Path) -> None:
     addresses = [f"--api={shop.node.api}", f"--peer={shop.node.peer}"]
     cluster.run("cluster", "snapshot", "restore", "august.snapshot", "--data=restored", "--node-id=1", *addresses)
     with shop.on("08-26T09:05:00"):
+        cluster.run("cluster", "resume")
         shop.wait_for_run("0825", "skipped")
         shop.export(archive)
 

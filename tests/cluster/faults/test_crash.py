@@ -105,7 +105,7 @@ def test_the_runbook_rescues_a_cluster_from_a_crashing_command(buggy: str, clust
     assert {entry_in_last_words(node) for node in crashed} == {entry}
 
     manual("runbooks.md", "## A command crashes all nodes", "belfry cluster snapshot save --data --stop-before")
-    manual("runbooks.md", "belfry cluster snapshot restore --paused")
+    manual("runbooks.md", "belfry cluster snapshot restore")
     cluster.kill(cluster.nodes)
     cluster.set_clock(hour(4.5))
     save = f"cluster snapshot save rescue.snapshot --data {crashed[0].name}"
@@ -116,7 +116,7 @@ def test_the_runbook_rescues_a_cluster_from_a_crashing_command(buggy: str, clust
     # The node that was called may have passed the request on to the next leader, too.
     assert set(lost) == {("PauseSchedule", "other", "admin")}
 
-    cluster.restore("rescue.snapshot", "--paused")
+    cluster.restore("rescue.snapshot")
     # The change before the entry is there, and the entry's is not.
     assert cluster.ask("schedule get other")["state"] == "ACTIVE"
     cluster.run("schedule delete other --dismiss --yes")

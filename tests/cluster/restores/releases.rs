@@ -32,9 +32,9 @@ async fn unpack(release: &str) -> Cluster {
 }
 
 /// Restores the snapshot, and returns the warnings.
-async fn restore(cluster: &Cluster, flags: &str) -> String {
+async fn restore(cluster: &Cluster) -> String {
     let restore = format!(
-        "cluster snapshot restore {}/snapshot {flags} --node-id 1 --data {} --api {} --peer {}",
+        "cluster snapshot restore {}/snapshot --node-id 1 --data {} --api {} --peer {}",
         cluster.folder().display(),
         cluster.data(1).display(),
         cluster.endpoint(1).trim_start_matches("https://"),
@@ -43,6 +43,15 @@ async fn restore(cluster: &Cluster, flags: &str) -> String {
     let ended = cluster.cli(&[1], &restore.split_whitespace().collect::<Vec<_>>()).await.unwrap();
     assert_eq!(ended.code, Some(0), "{ended:?}");
     ended.stderr
+}
+
+async fn check_the_token_and_the_channel(cluster: &Cluster) {
+    let (folder, belfry) = (cluster.folder().display(), belfry_tests::binary::belfry().unwrap());
+    let whoami = ["whoami", "--token-file", &format!("{folder}/token"), "--endpoint", &cluster.endpoint(1)];
+    let caller = tokio::process::Command::new(&belfry).args(whoami).output().await.unwrap();
+    assert!(String::from_utf8_lossy(&caller.stdout).contains("ann"), "{caller:?}");
+    let channel = cli(cluster, "channel get team").await;
+    assert!(channel.contains("extract") && !channel.contains("sealed"), "{channel}");
 }
 
 async fn check_that_the_work_goes_on(cluster: &mut Cluster) {
@@ -57,11 +66,7 @@ async fn check_that_the_work_goes_on(cluster: &mut Cluster) {
 
     let folder = cluster.folder().display().to_string();
     let belfry = belfry_tests::binary::belfry().unwrap().display().to_string();
-    let whoami = ["whoami", "--token-file", &format!("{folder}/token"), "--endpoint", &cluster.endpoint(1)];
-    let caller = tokio::process::Command::new(&belfry).args(whoami).output().await.unwrap();
-    assert!(String::from_utf8_lossy(&caller.stdout).contains("ann"), "{caller:?}");
-    let channel = cli(cluster, "channel get team").await;
-    assert!(channel.contains("extract") && !channel.contains("sealed"), "{channel}");
+    check_the_token_and_the_channel(cluster).await;
 
     let executor =
         ["-C", &folder, &belfry, "executor", "--name", "host-2", "--endpoint", &cluster.endpoint(1)];
@@ -161,7 +166,7 @@ fn records_in(track: &Path) -> Vec<Value> {
 }
 
 /// Checks ARCHIVE-1: `history` gets the records that the release wrote to `whole`, and then the new ones.
-async fn check_that_the_archive_goes_on(cluster: &Cluster, gaps: &[&str]) {
+async fn check_that_the_archive_goes_on(cluster: &Cluster, gaps: &[&str], booked: usize) {
     let history = cluster.folder().join("history");
     cli(cluster, &format!("archive export {} --name history", history.display())).await;
     for track in ["runs", "audit"] {
@@ -183,7 +188,7 @@ async fn check_that_the_archive_goes_on(cluster: &Cluster, gaps: &[&str]) {
     let mut names: Vec<_> = succeeded.map(|it| it["run"]["name"].as_str().unwrap()).collect();
     names.sort_unstable();
     assert_eq!(names.windows(2).find(|pair| pair[0] == pair[1]), None, "a run has two records");
-    assert_eq!(names.iter().filter(|name| name.contains("/dawn/schedules/book@")).count(), 4);
+    assert_eq!(names.iter().filter(|name| name.contains("/dawn/schedules/book@")).count(), booked);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -197,7 +202,7 @@ async fn a_node_goes_on_with_the_folder_of_a_release() {
         }
         if RELEASES[2..].contains(&release) {
             check_that_doubts_and_stops_hold(&mut cluster).await;
-            check_that_the_archive_goes_on(&cluster, &[]).await;
+            check_that_the_archive_goes_on(&cluster, &[], 4).await;
         }
         if RELEASES[3..].contains(&release) {
             check_that_killed_work_stays_in_doubt(&cluster).await;
@@ -206,20 +211,27 @@ async fn a_node_goes_on_with_the_folder_of_a_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_goes_on_with_the_snapshot_of_a_release() {
+async fn the_snapshot_of_a_release_has_all_that_its_folder_has() {
     for release in RELEASES {
-        let mut cluster = unpack(release).await;
-        restore(&cluster, "--catch-up").await;
-        check_that_the_work_goes_on(&mut cluster).await;
-        if release != RELEASES[0] {
-            check_that_the_repair_goes_on(&mut cluster).await;
+        let mut of_folder = unpack(release).await;
+        std::fs::rename(of_folder.folder().join("data"), of_folder.data(1)).unwrap();
+        let mut restored = unpack(release).await;
+        restore(&restored).await;
+        for cluster in [&mut of_folder, &mut restored] {
+            cluster.start_node(1).unwrap();
+            cli(cluster, "--timeout 60s cluster resume").await;
+            cluster.wait_for_level().await.unwrap();
         }
+        for read in ["export -N -", "account list -o name"] {
+            assert_eq!(cli(&restored, read).await, cli(&of_folder, read).await, "{release}: {read}");
+        }
+        let ended = "run list -N - --state succeeded,failed --limit 0 -o name";
+        let kept = cli(&restored, ended).await;
+        assert!(!kept.is_empty(), "{release}");
+        assert_eq!(kept, cli(&of_folder, ended).await, "{release}");
+        check_the_token_and_the_channel(&restored).await;
         if RELEASES[2..].contains(&release) {
-            check_that_doubts_and_stops_hold(&mut cluster).await;
-            check_that_the_archive_goes_on(&cluster, &["RESTORED"]).await;
-        }
-        if RELEASES[3..].contains(&release) {
-            check_that_killed_work_stays_in_doubt(&cluster).await;
+            check_that_the_archive_goes_on(&restored, &["RESTORED"], 0).await;
         }
     }
 }
@@ -228,7 +240,7 @@ async fn a_node_goes_on_with_the_snapshot_of_a_release() {
 async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_possibly_done_periods() {
     let mut cluster = unpack(RELEASES[0]).await;
     let key = cli(&cluster, &format!("key show {}/cluster.key", cluster.folder().display())).await;
-    let warnings = restore(&cluster, "").await;
+    let warnings = restore(&cluster).await;
     assert!(warnings.contains(&format!("cluster key {}: default/team.", key.trim())), "{warnings}");
     cluster.start_node(1).unwrap();
     until_at(&cluster, &[1], "report publish -o wide", "has at least 1 owed period").await;

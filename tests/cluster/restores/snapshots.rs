@@ -74,6 +74,10 @@ async fn restore(cluster: &mut Cluster, file: &str, id: u64) -> String {
     restored
 }
 
+async fn resume(cluster: &Cluster, node: u64) {
+    cluster.cli(&[node], &["--timeout", "60s", "cluster", "resume"]).await.unwrap().ok().unwrap();
+}
+
 async fn cluster_id(cluster: &Cluster) -> String {
     let asked = cluster.client().unwrap().get_cluster_status(pb::GetClusterStatusRequest {}).await;
     asked.unwrap().cluster_id
@@ -150,7 +154,7 @@ async fn a_lost_majority_is_recovered_from_one_survivor() {
     let restored = restore(&mut cluster, &file, 10).await;
     assert!(restored.contains("instants up to"), "{restored}");
     cluster.start_node(10).unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    resume(&cluster, 10).await;
     for id in [11, 12] {
         cluster.prepare_node(id, "").unwrap();
         cluster.start_node(id).unwrap();
@@ -230,7 +234,7 @@ async fn a_snapshot_of_a_cluster_that_went_on_starts_nothing_again() {
 
     restore(&mut cluster, &file, 7).await;
     cluster.start_node(7).unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    resume(&cluster, 7).await;
     cluster.start_executor("two", 16).unwrap();
     let count = former.len();
     until(&journal, "runs of the new cluster", |entries| entries.len() > count + 3 * SCHEDULES).await;
@@ -337,6 +341,7 @@ async fn check_old_nodes_beside_a_restored_one(configure: impl Fn(&Cluster)) {
     configure(&cluster);
     restore_in_place(&cluster, &file, &[]).await;
     cluster.start_node(1).unwrap();
+    resume(&cluster, 1).await;
     let is_new = |entry: &Entry| entry.fencing_token > 1_000_000_000;
     until(&journal, "a run of the restored cluster", |entries| entries.iter().any(is_new)).await;
 
@@ -392,7 +397,7 @@ async fn a_run_that_ended_after_the_snapshot_does_not_hold_up_its_schedule() {
     cluster.kill_node(1).await.unwrap();
     restore_in_place(&cluster, file, &[]).await;
     cluster.start_node(1).unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    resume(&cluster, 1).await;
     cluster.cli(&[1], &trigger[..5]).await.unwrap().ok().unwrap();
     until(&journal, "a run of the restored cluster", |entries| entries.len() == 3).await;
     let unknown = cluster.cli(&[1], &["run", "list", "s", "--state", "unknown", "-o", "name"]).await.unwrap();
@@ -411,7 +416,7 @@ async fn old_nodes_that_join_stand_down_beside_a_restored_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_names_the_tokens_that_are_valid_again_and_can_drop_them() {
+async fn a_restore_revives_no_token_before_the_resume_and_can_drop_them() {
     let mut cluster = Setup::new(1).secured().start().await.unwrap();
     let file = cluster.folder().join("monday.snapshot").to_string_lossy().into_owned();
     let run = async |arguments: &[&str]| cluster.cli(&[1], arguments).await.unwrap().ok().unwrap();
@@ -432,7 +437,12 @@ async fn a_restore_names_the_tokens_that_are_valid_again_and_can_drop_them() {
         let ben = belfry_sdk::Client::connect(
             options.credentials(belfry_sdk::Credentials::token(token.trim()).unwrap()),
         );
-        let asked = ben.unwrap().list_members(pb::ListMembersRequest {}).await;
+        let ben = ben.unwrap();
+        let refusal = ben.resume_cluster(pb::ResumeClusterRequest::default()).await.unwrap_err().to_string();
+        assert_eq!(refusal.contains("suspended until `belfry cluster resume`"), is_valid, "{refusal}");
+        assert!(ben.list_members(pb::ListMembersRequest {}).await.is_err());
+        resume(&cluster, 1).await;
+        let asked = ben.list_members(pb::ListMembersRequest {}).await;
         let is_refused = matches!(asked, Err(belfry_sdk::ClientError::Unauthenticated(_)));
         assert_eq!((asked.is_ok(), is_refused), (is_valid, !is_valid), "{asked:?}");
     }

@@ -108,5 +108,6 @@ def test_a_snapshot_goes_on(clusters: Clusters, recording: Path) -> None:
     shutil.rmtree(node.data)
     cluster.run(f"cluster snapshot restore snapshot --data {node.name} --node-id 1 --api {node.api} --peer {node.peer}")
     cluster.found()
+    cluster.run("cluster resume")
     check_schedules(cluster)
     check_goes_on(cluster, witness)

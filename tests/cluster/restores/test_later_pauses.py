@@ -4,7 +4,7 @@ import re
 import shlex
 
 from harness.python.shop import SCHEDULES, Clusters, Shop, hour, hours, manual
-from harness.python.times import stamp, until
+from harness.python.times import seconds, stamp, until
 from harness.python.witness import COMMAND, Witness
 
 
@@ -25,8 +25,8 @@ def test_a_paused_restore_waits_for_a_person(clusters: Clusters) -> None:
     cluster.set_clock(hour(5.5))
     before = witness.starts()
 
-    manual("disaster-recovery.md", "belfry cluster snapshot restore --paused", "belfry cluster resume")
-    assert "belfry cluster resume" in cluster.restore("nightly.snapshot", "--paused")
+    manual("disaster-recovery.md", "belfry cluster snapshot restore", "belfry cluster resume")
+    assert "belfry cluster resume" in cluster.restore("nightly.snapshot")
     assert not cluster.wait_for_cause("CLUSTER_PAUSED")["can_wait"]
     assert "belfry cluster resume" in cluster.status()
 
@@ -39,6 +39,9 @@ def test_a_paused_restore_waits_for_a_person(clusters: Clusters) -> None:
         assert cluster.call("report").returncode == 1
         assert {row["state"] for row in cluster.rows(f"pay --from {stamp(hour(6))}")} == {"DUE"}
         assert witness.starts() == before
+        # The executor tells each leader when the lost cluster stopped.
+        (seen,) = re.findall(r"last heard from the lost cluster at (\S+),", str(cluster.wait_for_cause("CLUSTER_PAUSED")))
+        assert hour(3) <= seconds(seen) < hour(4)
 
     strike_in_vain(6)
     leader = cluster.leader()

@@ -270,11 +270,11 @@ def test_the_safe_steps_double_nothing_if_the_executors_went_back_too(clusters: 
     shop = lose_two_hours(clusters, 3)
     cluster = shop.cluster
     end(shop.executor, signal.SIGKILL)
-    manual("disaster-recovery.md", "belfry cluster snapshot save --data", "belfry cluster snapshot restore --paused")
+    manual("disaster-recovery.md", "belfry cluster snapshot save --data", "belfry cluster snapshot restore")
     # The copy of a follower may lack the last results.
     saved = {it.name: cluster.ask(f"cluster snapshot save {it.name}.snapshot --data {it.name}") for it in cluster.nodes}
     newest = max(saved, key=lambda name: (saved[name]["term"], saved[name]["index"]))
-    cluster.restore(f"{newest}.snapshot", "--paused")
+    cluster.restore(f"{newest}.snapshot")
     cluster.executor()
     cluster.wait_for_executor()
     recover(shop, "CLUSTER_PAUSED")

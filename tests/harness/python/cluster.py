@@ -149,14 +149,14 @@ class Cluster(Cli):
         for node in nodes:
             end(node.process, signal.SIGKILL)
 
-    def restore(self, snapshot: str, flags: str) -> str:
+    def restore(self, snapshot: str) -> str:
         """Empties all folders, and starts a cluster from a snapshot. Returns the words of `restore`."""
         for node in self.nodes:
             assert not node.is_alive()
             shutil.rmtree(node.data)
         first, *others = self.nodes
         place = f"--data {first.name} --node-id 1 --api {first.api} --peer {first.peer}"
-        done = self.call(f"cluster snapshot restore {snapshot} {place} {flags}")
+        done = self.call(f"cluster snapshot restore {snapshot} {place}")
         assert done.returncode == 0, done.stderr
         self.start([first])
         self.start(others)

@@ -112,14 +112,7 @@ impl World {
     /// Makes the state the beginning of a new cluster, as if it came from a snapshot.
     pub(crate) fn restore(&mut self, now: UnixMillis, is_paused: bool) {
         let (former_cluster, at) = ("former".into(), LogPosition { term: 2, index: self.index });
-        self.state.begin_anew(&Restoration {
-            former_cluster,
-            drop_tokens: false,
-            at,
-            now,
-            skip_until: Some(now),
-            is_paused,
-        });
+        self.state.begin_anew(&Restoration { former_cluster, drop_tokens: false, at, now, is_paused });
     }
 
     /// Plays one command, and gives its results.

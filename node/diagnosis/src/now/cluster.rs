@@ -38,6 +38,8 @@ pub struct Cluster {
     pub snapshot_age_max: Duration,
     /// The feature level that a person has yet to raise.
     pub held: Option<HeldLevel>,
+    /// The last time at which an executor has heard from the cluster that a restore replaces.
+    pub former_seen_at: Option<UnixMillis>,
     /// The version of the time-zone data, and the time of its publication.
     pub zone_data: Option<(&'static str, UnixMillis)>,
 }
@@ -56,7 +58,7 @@ impl Cluster {
     #[must_use]
     pub fn of_teams(&self) -> Self {
         let recovery = Recovery { snapshot_saved_at: None, ..self.recovery };
-        Self { recovery, ..Self::default() }
+        Self { recovery, former_seen_at: self.former_seen_at, ..Self::default() }
     }
 }
 
@@ -75,7 +77,7 @@ pub(super) enum ClusterProblem {
 impl ClusterProblem {
     /// Lists the current problems, each with the time when it began, if that is known.
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
-        let (Cluster { recovery, in_use_since, snapshot_age_max, held, zone_data }, now) =
+        let (Cluster { recovery, in_use_since, snapshot_age_max, held, zone_data, .. }, now) =
             (facts.cluster.clone(), facts.now);
         let saved_at = if snapshot_age_max.is_zero() { None } else { recovery.snapshot_saved_at };
         let lacks_first = !snapshot_age_max.is_zero() && saved_at.is_none();
@@ -175,9 +177,7 @@ impl ClusterProblem {
                     time(*until)
                 )
             }
-            Self::Paused => {
-                "The cluster was restored as paused, and starts no run until it is resumed".to_owned()
-            }
+            Self::Paused => "The cluster was restored, and starts no run until it is resumed".to_owned(),
             Self::BackupsStopped { saved_at } => {
                 format!("No snapshot has been saved since {}", time(*saved_at))
             }
@@ -204,7 +204,7 @@ impl ClusterProblem {
         }
     }
 
-    pub(super) fn steps(&self) -> Vec<pb::Step> {
+    pub(super) fn steps(&self, former_seen_at: Option<UnixMillis>) -> Vec<pb::Step> {
         let changes =
             || advice("Repeat the lost changes, above all pauses, deletions and revoked tokens", "");
         let resume = |text| advice(text, "belfry cluster resume");
@@ -212,7 +212,10 @@ impl ClusterProblem {
             Self::WentBack { .. } => {
                 vec![changes(), steps::repair_restored("-N -"), resume("Then end this warning")]
             }
-            Self::Paused => vec![changes(), resume("Then let the runs start")],
+            Self::Paused => {
+                let repair = former_seen_at.map(|at| steps::repair_restored_after("-N -", at));
+                [changes()].into_iter().chain(repair).chain([resume("Then let the runs start")]).collect()
+            }
             Self::BackupsStopped { .. } => vec![
                 advice("Check the timer or the CronJob that saves snapshots", "journalctl -u belfry-backup"),
                 advice("Save one now", "belfry cluster snapshot save FILE"),

@@ -159,6 +159,8 @@ pub(super) struct Affected<'a> {
     pub(super) if_moved: BTreeMap<String, pb::Step>,
     /// The summary of the items, as a further sentence, if all schedules are items of one group.
     items: Option<String>,
+    /// The last time at which an executor has heard from the cluster that a restore replaces.
+    pub(super) former_seen_at: Option<UnixMillis>,
     pub(super) since: Option<UnixMillis>,
     /// The downstream schedules that wait for the affected ones.
     pub(super) held_up: Vec<&'a HeldUp>,
@@ -496,6 +498,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     }
     for (problem, affected) in &mut all {
         affected.choose_example(problem);
+        affected.former_seen_at = facts.cluster.former_seen_at;
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // At equal rank, problems that affect more schedules come first, and then older ones.

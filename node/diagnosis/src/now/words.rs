@@ -315,7 +315,9 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
                 affected.schedules.keys().map(|name| crate::names::namespace_of(name)).collect();
             let only = if namespaces.len() == 1 { namespaces.first() } else { None };
             let selection = format!("-N {}", only.unwrap_or(&"-"));
-            vec![steps::repair_restored(&selection), steps::record_restored_as_done(&selection)]
+            let after = |at| steps::repair_restored_after(&selection, at);
+            let repair = affected.former_seen_at.map_or_else(|| steps::repair_restored(&selection), after);
+            vec![repair, steps::record_restored_as_done(&selection)]
         }
         Problem::OwedWork { .. } | Problem::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| for_owed(suspect));
@@ -409,7 +411,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
         Problem::OverdueInPool { .. } | Problem::Overdue { .. } | Problem::WaitsForUpstream { .. } => {
             see_wait().collect()
         }
-        Problem::Cluster(cluster) => cluster.steps(),
+        Problem::Cluster(cluster) => cluster.steps(affected.former_seen_at),
         Problem::NodeAway { node, is_surplus: true, .. } => vec![
             steps::advice(
                 "If another node has replaced it, remove it",

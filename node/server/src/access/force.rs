@@ -7,6 +7,9 @@
 //! | a token | it is stored and has not expired, and its cluster key is in the file |
 //! | a JSON Web Token | it has not expired, the issuer has its key, and an account has the login that fitted |
 //! | a session | the rules for a token hold. After a login by an issuer, those for its key and accounts hold, too |
+//!
+//! A snapshot may hold tokens and logins that were revoked later. So until a restored cluster is resumed, they only let executors
+//! connect and report. No run begins in that time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -87,6 +90,9 @@ impl On {
         if purpose == Purpose::Call && self.is_cut_off() {
             return Err(UnknownCaller::CutOff);
         }
+        if purpose != Purpose::Session && self.replica.read(|state| is_suspended(state, &token)) {
+            return Err(UnknownCaller::Suspended);
+        }
         let accounts = self.replica.read(|state| accounts_of(state, &token, person.as_deref(), claims))?;
         Ok(Caller::of_accounts(accounts, token, person).reading(&self.replica))
     }
@@ -105,6 +111,11 @@ impl On {
     fn is_cut_off(&self) -> bool {
         self.touch.is_lost_for(self.keyring.settings().cut_off_for.0, &self.replica)
     }
+}
+
+/// Reports whether a token is older than a restore that nobody has resumed. That of a login has no time, so it is.
+fn is_suspended(state: &State, token: &Token) -> bool {
+    state.recovery().is_paused && state.last_restore().is_some_and(|restore| token.created_at < restore.at)
 }
 
 /// Refuses a token that has expired. Executors report the ends of their runs for a day longer.

@@ -16,6 +16,17 @@ pub enum UnknownCaller {
         "this cluster requires TLS and a token: `belfry login` for people, --token-file for executors, --key-file for the first account"
     )]
     Plain,
+    /// It is another user of the host of a node without a key.
+    #[error(
+        "this node has no cluster key, so it serves only its own user and root. For other users, a proxy or a mapped port, {}",
+        super::KEY_OR_INSECURE
+    )]
+    OtherUser,
+    /// Its token or login may have been revoked after the snapshot that the cluster was restored from.
+    #[error(
+        "the cluster was restored, so its former tokens and logins are suspended until `belfry cluster resume`: use --key-file, or a new token"
+    )]
+    Suspended,
     /// It shows no token.
     #[error("this call has no token: `belfry login` for people, --token-file for executors and programs")]
     NoToken,
@@ -85,6 +96,8 @@ impl UnknownCaller {
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::Plain => "NO_TLS",
+            Self::OtherUser => "OTHER_USER",
+            Self::Suspended => "TOKEN_SUSPENDED",
             Self::NoToken | Self::Malformed => "NO_TOKEN",
             Self::Token { .. } | Self::KeyRemoved { .. } => "TOKEN_UNKNOWN",
             Self::Expired { .. } | Self::LoginExpired { .. } | Self::SessionExpired => "TOKEN_EXPIRED",

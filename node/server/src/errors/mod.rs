@@ -36,6 +36,10 @@ use crate::timings::TimingFault;
 
 const DOMAIN: &str = "belfry";
 
+/// The two ways to let others in.
+pub(crate) const KEY_OR_INSECURE: &str = "give the node a key (security.key_file; see \"Secure a running cluster\" in the manual), or start it \
+    with --insecure (security.insecure), which lets everybody who connects run commands on every executor";
+
 /// Limit on the bytes of violations in one status. On the wire they are base64, next to a message that can be
 /// percent-encoded.
 const VIOLATION_BYTES_MAX: usize = 3 * 1024;

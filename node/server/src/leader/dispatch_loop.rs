@@ -246,7 +246,7 @@ impl DispatchLoop {
         if self.shared.replica.read(|state| state.recovery().is_paused) {
             let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
             return Some(WaitExplanation {
-                text: "waits for `belfry cluster resume`: the cluster was restored as paused".to_owned(),
+                text: "waits for `belfry cluster resume`: the cluster was restored".to_owned(),
                 wait: pb::fact::Wait::PausedCluster,
                 need,
             });

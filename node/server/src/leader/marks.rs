@@ -8,6 +8,8 @@
 //! - MARK-2: a leader that a newer one has replaced signs no entry of that one, and draws no conclusion from its marks.
 //! - MARK-3: no run is offered or begun while a proof waits, nor in the first seconds of a cluster that comes up with old work. An
 //!   executor that has restarted has no mark, and must not get that work before one with a mark has dialled.
+//! - MARK-5: a cluster that waits for its resume writes no mark. So executors keep those of the lost cluster, and tell each leader when
+//!   that one was last alive. Each start of a run came with a mark.
 
 mod origin;
 pub(super) mod visitors;
@@ -53,6 +55,8 @@ pub(super) struct Marks {
     newest: Mutex<(u64, Bytes)>,
     /// A mark of a lost history.
     proof: watch::Sender<Option<Mark>>,
+    /// The time of the newest mark of the cluster that this one replaces (MARK-5).
+    former_seen_at: Mutex<Option<UnixMillis>>,
     pub(super) visitors: Visitors,
 }
 
@@ -122,6 +126,7 @@ impl Marks {
             wait: waits.then(|| Wait { since: Instant::now(), longest, has_witness: AtomicBool::new(false) }),
             newest: Mutex::default(),
             proof: watch::Sender::default(),
+            former_seen_at: Mutex::default(),
             visitors: Visitors::default(),
         };
         marks.renew(replica, now);
@@ -141,7 +146,7 @@ impl Marks {
     /// Writes a mark of the entries that are applied by now.
     pub(super) fn renew(&self, replica: &Replica, now: UnixMillis) {
         let mark = replica.read_at(|at, state| {
-            (at.term == self.start.term).then(|| Mark {
+            (at.term == self.start.term && !state.recovery().is_paused).then(|| Mark {
                 cluster_id: self.cluster.clone(),
                 restored_unix_ms: restored_at(state),
                 reign: self.start.at.0.unsigned_abs(),
@@ -163,6 +168,10 @@ impl Marks {
     /// Judges the mark of a Hello. If it proves a set-back, this returns once the cluster has dealt with that.
     pub(super) async fn hear(&self, replica: &Replica, signed: &[u8], now: UnixMillis) -> Heard {
         let Some(mark) = self.read(signed) else { return Heard::Welcome };
+        if mark.cluster_id != self.cluster {
+            self.hear_of_former_cluster(replica, UnixMillis(mark.unix_ms));
+            return Heard::Welcome;
+        }
         // An executor that has restarted gets a mark with its first Welcome, and that says nothing of the outage.
         let is_witness = mark.unix_ms < self.start.led_since.0;
         match self.origin_of(replica, &mark, now).await {
@@ -185,18 +194,35 @@ impl Marks {
         Heard::Welcome
     }
 
+    /// The last time at which an executor has heard from the cluster that this one replaces.
+    pub(super) fn former_seen_at(&self) -> Option<UnixMillis> {
+        *self.former_seen_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn hear_of_former_cluster(&self, replica: &Replica, at: UnixMillis) {
+        let is_paused = replica.read(State::recovery).is_paused;
+        let mut newest = self.former_seen_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_paused && *newest < Some(at) {
+            *newest = Some(at);
+            tracing::info!(
+                at = belfry_timing::format_time(at.0),
+                "an executor last heard from the lost cluster"
+            );
+        }
+    }
+
     /// MARK-2: a majority confirms this term, after all marks that have been heard were written.
     async fn still_leads(&self, replica: &Replica) -> bool {
         replica.read_barrier().await.is_ok() && replica.read_at(|at, _| at.term) == self.start.term
     }
 
-    /// Reads a mark of this cluster (MARK-1).
+    /// Reads a mark that the cluster key has signed (MARK-1).
     fn read(&self, signed: &[u8]) -> Option<Mark> {
         let mark = Mark::decode(self.with_signer(|signer| signer.check(signed))?).ok()?;
         let times = [mark.unix_ms, mark.restored_unix_ms.unwrap_or_default()];
         let is_sane =
             mark.fencing_token < NUMBER_MAX && times.iter().all(|at| at.unsigned_abs() < NUMBER_MAX / 1000);
-        (is_sane && mark.cluster_id == self.cluster).then_some(mark)
+        is_sane.then_some(mark)
     }
 
     async fn origin_of(&self, replica: &Replica, mark: &Mark, now: UnixMillis) -> Origin {

@@ -409,6 +409,11 @@ impl Leader {
         held.filter(|held| held.level > self.replica.read(belfry_core::State::feature_level))
     }
 
+    /// The last time at which an executor has heard from the cluster that this one replaces (MARK-5).
+    pub(crate) fn former_seen_at(&self) -> Option<belfry_core::UnixMillis> {
+        self.current()?.shared.marks.former_seen_at()
+    }
+
     /// Explains why a run waits. Returns `None` if this node does not lead or the run does not wait.
     pub(crate) async fn why_waiting(&self, run: RunId) -> Option<dispatch::WaitExplanation> {
         let (answer, answered) = oneshot::channel();

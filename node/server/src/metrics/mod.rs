@@ -89,11 +89,13 @@ const OWN_COMMANDS: [&str; 15] = [
     "refusal",
 ];
 /// The reasons of refused calls, as callers get them.
-const REFUSALS: [&str; 10] = [
+const REFUSALS: [&str; 12] = [
     "NO_TLS",
+    "OTHER_USER",
     "NO_TOKEN",
     "TOKEN_UNKNOWN",
     "TOKEN_EXPIRED",
+    "TOKEN_SUSPENDED",
     "KEY_REFUSED",
     "LOGIN_REFUSED",
     "ISSUER_NOT_READ",

@@ -50,14 +50,7 @@ pub(crate) fn note_saved(record: &mut Inner, state: &State) {
 pub fn found(file: &Path, site: &Site, now: UnixMillis) -> io::Result<()> {
     let mut backup = Backup::read(file)?;
     let (former_cluster, at) = (backup.info.cluster_id.as_str().into(), backup.new_position(now));
-    backup.state.begin_anew(&Restoration {
-        former_cluster,
-        drop_tokens: false,
-        at,
-        now,
-        skip_until: Some(now),
-        is_paused: false,
-    });
+    backup.state.begin_anew(&Restoration { former_cluster, drop_tokens: false, at, now, is_paused: false });
     let member = member(site.id, site.disk.incarnation());
     site.disk.found(&backup, &NewCluster { node: NodeId(site.id), member, position: at })
 }

@@ -32,7 +32,7 @@ pub(crate) enum ClusterCommand {
     Remove(members::RemoveArgs),
     /// End the trial of an upgrade: raise the held feature level. Older programs cannot start afterwards.
     RaiseLevel(CheckArgs),
-    /// End a recovery: start the runs of a cluster that was restored as paused, and end the cause WENT_BACK.
+    /// End a recovery: start the runs and revive the tokens of a restored cluster, and end the cause WENT_BACK.
     Resume(CheckArgs),
     /// Save the cluster to a file, check such a file, or restore a new cluster from it.
     #[command(subcommand)]

@@ -9,11 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use belfry_sdk::pb;
-use belfry_server::offline::{
-    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels,
-};
+use belfry_server::offline::{self, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels};
 use belfry_server::raft::{LeftOut, Summary, SyncSteps};
-use belfry_timing::{TimeZone, format_time, parse_time};
+use belfry_timing::format_time;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::io::AsyncWriteExt as _;
@@ -73,20 +71,9 @@ pub(crate) struct RestoreArgs {
     /// host:port of the node's service for other nodes, as they reach it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7401")]
     peer: String,
-    /// Time by which the old cluster had certainly stopped, as in 2026-11-25T18:00:00Z. Instants up to then may
-    /// have run and are not run again; later ones are made up for. Default: now.
-    #[arg(long, value_name = "TIME", conflicts_with = "catch_up")]
-    skip_until: Option<String>,
-    /// Make up for all waiting and missed runs, as policies say. Use it only if the old cluster started no runs
-    /// after the snapshot.
-    #[arg(long)]
-    catch_up: bool,
-    /// Revoke all tokens of accounts. Without it, tokens that were revoked after the snapshot are valid again.
+    /// Revoke all tokens of accounts. Without it, tokens that were revoked after the snapshot are valid again after `belfry cluster resume`.
     #[arg(long)]
     drop_tokens: bool,
-    /// Start no run until `belfry cluster resume`, so that you can first repeat the pauses and deletions that the snapshot lacks.
-    #[arg(long)]
-    paused: bool,
 }
 
 /// The content of a snapshot, as a document.
@@ -328,24 +315,12 @@ fn facts(view: &SummaryView) -> Vec<(&'static str, Cell)> {
 }
 
 fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
-    let missed = match (&args.skip_until, args.catch_up) {
-        (_, true) => Missed::CatchUp,
-        (None, false) => Missed::Skip(None),
-        (Some(text), false) => {
-            let utc = TimeZone::parse("UTC").expect("every build knows UTC");
-            let at =
-                parse_time(text, &utc).map_err(|error| Failure::usage(format!("--skip-until: {error}")))?;
-            Missed::Skip(Some(belfry_server::offline::instant(at)))
-        }
-    };
     let options = RestoreOptions {
         data: args.data.clone(),
         node_id: args.node_id,
         api: args.api.clone(),
         peer: args.peer.clone(),
-        missed,
         drop_tokens: args.drop_tokens,
-        is_paused: args.paused,
     };
     let Restored { cluster_id, summary, skip_until, tally, accounts, sealed_channels } =
         offline::restore(&series::resolve(&args.file)?, &options)?;
@@ -354,14 +329,14 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         "node_id": args.node_id,
         "restored_from": summary.info.cluster_id,
         "index": summary.position.index,
-        "skip_until": skip_until.map(|at| format_time(at.0)),
+        "skip_until": format_time(skip_until.0),
         "not_run": tally.not_run,
         "running": tally.running,
         "paused_backfills": tally.paused_backfills,
         "accounts": accounts,
         "sealed_channels": sealed_channels,
         "dropped_tokens": tally.dropped_tokens,
-        "paused": tally.is_paused,
+        "paused": true,
     });
     context.printer.one(&document, &cluster_id, |printer| {
         let mut facts = vec![
@@ -380,12 +355,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
                 "Running",
                 format!("{}: by their policies, unless their executors report", tally.running).into(),
             ),
-            (
-                "Not run",
-                skip_until
-                    .map_or("nothing".to_owned(), |at| format!("instants up to {}", format_time(at.0)))
-                    .into(),
-            ),
+            ("Not run", format!("instants up to {}", format_time(skip_until.0)).into()),
         ];
         facts.extend(accounts.iter().map(|account| ("Account", valid_again(account).into())));
         facts.extend(args.drop_tokens.then(|| ("Dropped tokens", tally.dropped_tokens.to_string().into())));
@@ -394,7 +364,9 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
     if !accounts.is_empty() {
         let tokens = match args.drop_tokens {
             true => "No account has a token: make new ones with `belfry account token NAME`",
-            false => "Revoked tokens are valid again, too: --drop-tokens revokes all",
+            false => {
+                "Until the resume, their tokens only let executors report: use --key-file, and revoke again what you have revoked since"
+            }
         };
         prose(&format!(
             "warning: these accounts have the permissions that they had in the snapshot, even if they were deleted or \
@@ -415,11 +387,9 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         args.node_id,
         args.data.display()
     ));
-    if tally.is_paused {
-        prose(
-            "the cluster is paused: repeat the changes that came after the snapshot, then give `belfry cluster resume`",
-        );
-    }
+    prose(
+        "the cluster is paused: repeat the changes that came after the snapshot, then give `belfry cluster resume`",
+    );
     Ok(())
 }
 

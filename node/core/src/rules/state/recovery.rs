@@ -40,7 +40,7 @@ impl Step<'_> {
         let since = lost.from.min(lost.seen_at);
         let totals = self.state.totals_mut();
         totals.next_token = totals.next_token.max(lost.token.0);
-        let skip_until = totals.restored_until.max(Some(until));
+        let skip_until = totals.restored_until.map_or(until, |former| former.max(until));
         self.state.follow_former_cluster(&lost.cluster, Window::new(since.min(restored_at), restored_at));
         // No chore may be left for a later command, which would let its rows run.
         self.budget = usize::MAX;

@@ -1,9 +1,9 @@
 //! A state that begins anew in another cluster, from a snapshot of a cluster that went on after it was taken.
 //!
-//! No ledger has the runs that the former cluster began since then. So by default every run that it may have
+//! No ledger has the runs that the former cluster began since then. So every run that it may have
 //! begun counts as begun:
 //!
-//! - RESTORE-1: rows that waited in the snapshot end as RESTORED, and instants up to `skip_until` get a row
+//! - RESTORE-1: rows that waited in the snapshot end as RESTORED, and instants up to the restore get a row
 //!   that says so. None of them begins, and each counts for `max_runs`. Their time is possibly done, and so is all time
 //!   that a remedy of the former cluster may have covered. An operator who knows better reprocesses it.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
@@ -60,11 +60,8 @@ pub struct Restoration {
     pub drop_tokens: bool,
     /// Begin of the log of the new cluster. The revisions of the restored state stay below it.
     pub at: LogPosition,
-    /// The current time.
+    /// The current time. The former cluster may have begun runs until then.
     pub now: UnixMillis,
-    /// The last instant at which the former cluster may have begun runs. `None` if it began none since the
-    /// snapshot: then policies decide about waiting and missed runs as usual.
-    pub skip_until: Option<UnixMillis>,
     /// True if no run begins until a person resumes the cluster (RESTORE-7).
     pub is_paused: bool,
 }
@@ -80,8 +77,6 @@ pub struct RestoreTally {
     pub paused_backfills: u64,
     /// Tokens of accounts that were revoked.
     pub dropped_tokens: u64,
-    /// The cluster is paused: by this restore, or already in the snapshot.
-    pub is_paused: bool,
 }
 
 /// An instant of a schedule's timing.
@@ -90,18 +85,17 @@ pub(super) type Instant = (ScheduleId, UnixMillis);
 impl State {
     /// Turns a state that was read from a snapshot into that of a new cluster.
     pub fn begin_anew(&mut self, restoration: &Restoration) -> RestoreTally {
-        let Restoration { ref former_cluster, drop_tokens, at, now, skip_until, is_paused } = *restoration;
+        let Restoration { ref former_cluster, drop_tokens, at, now, is_paused } = *restoration;
         let mut step = Step::new(self, at, now);
         let from = step.state.totals.dated_at.unwrap_or(now);
         step.state.follow_former_cluster(former_cluster, Window::new(from, now));
         step.state.totals_mut().recovery.is_paused |= is_paused;
         step.raise_feature_level(OLDEST_FEATURE_LEVEL);
-        let mut tally = step.take_over(skip_until, drop_tokens, Vec::new());
+        let tally = step.take_over(now, drop_tokens, Vec::new());
         step.know_of_snapshot(from);
         step.follow_chains(&mut FireTally::default());
         step.forget_leaving();
         step.enter_changed_rows();
-        tally.is_paused = self.recovery().is_paused;
         tally
     }
 
@@ -143,17 +137,15 @@ impl Step<'_> {
     /// whose rows have ended without a run.
     pub(super) fn take_over(
         &mut self,
-        skip_until: Option<UnixMillis>,
+        skip_until: UnixMillis,
         drop_tokens: bool,
         passed: Vec<Instant>,
     ) -> RestoreTally {
-        self.state.totals_mut().restored_until = skip_until;
+        self.state.totals_mut().restored_until = Some(skip_until);
         let running =
             self.state.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
-        if skip_until.is_some() {
-            self.owe_past_pauses();
-        }
+        self.owe_past_pauses();
         // The former cluster has done them since, so their rows and owed periods fall under the rules below.
         self.take_all_chores();
         self.follow_chains(&mut FireTally::default());
@@ -161,11 +153,9 @@ impl Step<'_> {
         if drop_tokens {
             tally.dropped_tokens = self.drop_tokens();
         }
-        if skip_until.is_some() {
-            tally.paused_backfills = self.pause_backfills();
-            self.book_as_possibly_done();
-            tally.not_run = self.end_waiting_runs(passed);
-        }
+        tally.paused_backfills = self.pause_backfills();
+        self.book_as_possibly_done();
+        tally.not_run = self.end_waiting_runs(passed);
         tally
     }
 
