@@ -99,7 +99,7 @@ echo "$to/$name.tar.gz"
 mv "$tree/usr/share/zsh/site-functions" "$tree/usr/share/zsh/vendor-completions"
 put 644 "$here/package/lintian-overrides" usr/share/lintian/overrides/belfry
 mkdir "$tree/DEBIAN"
-install -m 755 "$here"/package/debian/{postinst,prerm,postrm} "$tree/DEBIAN"
+install -m 755 "$here"/package/debian/{preinst,postinst,prerm,postrm} "$tree/DEBIAN"
 (cd "$tree" && find etc -type f -printf '/%p\n' | sort) >"$tree/DEBIAN/conffiles"
 (cd "$tree" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$tree/DEBIAN/md5sums"
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Gives a node that is alone a cluster key, its host's services their tokens, and root a login. Without them, each local user is an
-# administrator. belfry-node.service does this for a new node.
+# Gives a node that is alone a cluster key, its host's services their tokens, and root a login. Without them, the node serves only its
+# own user and root. belfry-node.service does this for a new node.
 #
 #   /usr/lib/belfry/secure        secures a node that has run without a key, and restarts it and the host's executors
 set -eu

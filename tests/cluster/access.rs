@@ -208,3 +208,21 @@ async fn an_editor_can_apply_their_own_export() {
     std::fs::write(&file, export.replace("weight: 7", "weight: 8")).unwrap();
     assert!(as_editor(&["apply", "-f", file.to_str().unwrap()]).await.stderr.contains("administrator"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_leader_calls_no_token_unknown() {
+    let (mut cluster, _) = secured::cluster().await.unwrap();
+    cluster.stop_node(3).await.unwrap();
+    let token = account(&cluster, "ben", "view").await;
+    for node in [1, 2] {
+        cluster.kill_node(node).await.unwrap();
+    }
+    cluster.start_node(3).unwrap();
+    cluster.wait_for_status(3).await.unwrap();
+    let file = cluster.folder().join("ben.token");
+    std::fs::write(&file, token).unwrap();
+    let status = ["--timeout", "3s", "--token-file", file.to_str().unwrap(), "cluster", "status"];
+    let ended = cluster.cli(&[3], &status).await.unwrap();
+    assert!(ended.code != Some(0) && ended.stderr.contains("leader"), "{ended:?}");
+    assert!(!ended.stderr.contains("is unknown"), "{ended:?}");
+}

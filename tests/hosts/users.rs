@@ -1,6 +1,7 @@
-//! A privileged executor runs commands as other users. It has a mount namespace with users of its own.
+//! A privileged executor runs commands as other users. It has a mount namespace with users of its own. And a node without a key
+//! serves no other user.
 //!
-//! Needs root and `unshare`.
+//! Needs root, `unshare` and `curl`.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -58,4 +59,66 @@ async fn an_error_tells_nothing_of_folders_that_the_user_cannot_enter() {
         let said = ended.stdout + &ended.stderr;
         assert!(said.contains("cannot enter") && said.contains("Permission denied"), "{said}");
     }
+}
+
+/// Runs a program as a user who has no rights. Gives its output and its errors.
+async fn as_nobody(program: &Path, arguments: &[&str]) -> String {
+    let mut command = tokio::process::Command::new(program);
+    let done =
+        command.args(arguments).env_clear().current_dir("/").uid(65534).gid(65534).output().await.unwrap();
+    String::from_utf8([done.stdout, done.stderr].concat()).unwrap()
+}
+
+#[tokio::test]
+async fn users_1_a_node_without_a_key_serves_another_user_only_if_it_is_insecure() {
+    let public = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(public.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    let belfry = public.path().join("belfry");
+    std::fs::copy(binary::belfry().unwrap(), &belfry).unwrap();
+    for (config, is_served) in [("", false), ("[security]\ninsecure = true", true)] {
+        let cluster = Cluster::start(1, config).await.unwrap();
+        let create = [
+            "--endpoint",
+            &cluster.endpoint(1),
+            "schedule",
+            "create",
+            "theirs",
+            "--by-hand",
+            "--command",
+            "id",
+        ];
+        let by_api = as_nobody(&belfry, &create).await;
+        let page = format!("http://{}/v1/namespaces/default/schedules", cluster.web(1).await.unwrap());
+        let by_web = as_nobody(Path::new("/usr/bin/curl"), &["-s", &page]).await;
+        for said in [&by_api, &by_web] {
+            let names_both_ways = said.contains("security.key_file") && said.contains("--insecure");
+            assert_eq!((said.contains("theirs"), names_both_ways), (is_served, !is_served), "{said}");
+        }
+        let peer =
+            ["-s", "--http2-prior-knowledge", "-w", "%{http_code}", &format!("http://{}/", cluster.peer(1))];
+        assert_eq!(as_nobody(Path::new("/usr/bin/curl"), &peer).await != "000", is_served);
+        let listed = cluster.cli(&[1], &["schedule", "list", "-o", "name"]).await.unwrap().ok().unwrap();
+        assert_eq!(listed.contains("theirs"), is_served);
+    }
+}
+
+#[tokio::test]
+async fn a_node_with_data_and_no_key_does_not_start_where_other_hosts_reach_it() {
+    let mut cluster = Cluster::start(1, "").await.unwrap();
+    cluster.stop_node(1).await.unwrap();
+    let config = cluster.config_path(1);
+    let open =
+        ["--net", "timeout", "60", &binary::belfry().unwrap().display().to_string(), "node", "--config"]
+            .map(str::to_owned);
+    let mut command = tokio::process::Command::new("unshare");
+    let ended = command.args(open).arg(config).args(
+        ["api=0.0.0.0:7400", "peer=0.0.0.0:7401", "admin=0.0.0.0:7402", "web="]
+            .map(|it| format!("--set=listen.{it}")),
+    );
+    let ended = ended.output().await.unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        !ended.status.success() && said.contains("security.key_file") && said.contains("--insecure"),
+        "{said}"
+    );
 }

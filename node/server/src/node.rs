@@ -27,6 +27,7 @@ use crate::access::Guard;
 use crate::clock::{GuardedClock, SharedClock};
 use crate::clock_guard::{self, ClockGuard};
 use crate::config::Config;
+use crate::errors::KEY_OR_INSECURE;
 use crate::inquiry::Inquiry;
 use crate::keyring::{KeyFileError, Keyring};
 use crate::leader::{ExecutorSessions, Leader, LeaderLimits};
@@ -42,7 +43,7 @@ use crate::store::{
 use crate::tasks::Owner;
 use crate::timings::Timings;
 use crate::traces::{HeadersError, Traces};
-use crate::transport::{Accepted, Dialer, Incoming, Secured, nodes};
+use crate::transport::{Accepted, Dialer, Incoming, Secured, Users, nodes};
 use crate::{admin, api, web};
 
 /// Longest wait for calls under way when a node stops, and for streams of peers.
@@ -71,10 +72,8 @@ pub enum NodeError {
     /// The data folder cannot be used.
     #[error(transparent)]
     Folder(#[from] FolderError),
-    /// A new node would let everybody in who reaches it.
-    #[error(
-        "this node has no cluster key, and listens on an address that other hosts reach ({address}): anyone who can reach it could run commands on every executor; create a key with `belfry key new cluster.key`, copy it to every node and set security.key_file, or give --insecure"
-    )]
+    /// The node would let everybody in who reaches it.
+    #[error("this node has no cluster key, and other hosts can reach it at {address}: {KEY_OR_INSECURE}")]
     Open {
         /// The address.
         address: String,
@@ -265,12 +264,10 @@ impl Node {
     ) -> BoxFuture<'_, Result<Self, NodeError>> {
         Box::pin(async move {
             let (keyring, key_file) = Keyring::open(config)?.unzip();
-            let open_at = config.open_address();
-            if let Some(address) = open_at.clone()
-                && is_new(config)
-            {
+            if let Some(address) = config.open_address() {
                 return Err(NodeError::Open { address });
             }
+            let users = users(config, &listeners.api);
             let (stores, id) = open(config)?;
             let mut config = config.clone();
             config.node.id = id;
@@ -278,21 +275,19 @@ impl Node {
                 clock,
                 stores,
                 dialer: Dialer::with_keys(keyring.clone()),
-                api: Incoming::callers(listeners.api, config.limits.connections_max, turns()),
-                peer: Incoming::tcp(listeners.peer),
+                api: Incoming::callers(listeners.api, config.limits.connections_max, turns())
+                    .only_of(users.clone()),
+                peer: Incoming::tcp(listeners.peer).only_of(users.clone()),
                 admin: Some(Incoming::tcp(listeners.admin)),
                 web: listeners.web.map(|listener| {
                     // A watch keeps its turn if another request stands behind it, so there is one for each connection.
                     let max = web::connections_max();
-                    Incoming::limited(listener, max, "the web listener", max)
+                    Incoming::limited(listener, max, "the web listener", max).only_of(users)
                 }),
                 callers: Threads::Own,
                 keyring,
             };
             let mut node = Self::assemble(&config, environment).await?;
-            if let Some(address) = open_at {
-                node.tasks.spawn(node.owner.task("reminder", remind_of_key(address, node.peering.clone())));
-            }
             if let Some(file) = key_file {
                 node.tasks.spawn(node.owner.task("key file", file.follow(node.peering.clone())));
             }
@@ -519,20 +514,18 @@ fn turns() -> usize {
     2 * crate::memory::processors_for_calls()
 }
 
-/// Returns true for a node that has stored nothing yet.
-fn is_new(config: &Config) -> bool {
-    std::fs::read_dir(&config.node.data).map_or(true, |mut files| files.next().is_none())
-}
-
-/// Says again and again that everybody may do everything. Nodes of a release without keys go on after their upgrade.
-async fn remind_of_key(address: String, stop: CancellationToken) {
-    let mut hours = tokio::time::interval(Duration::from_secs(3600));
-    while stop.run_until_cancelled(hours.tick()).await.is_some() {
-        tracing::error!(
-            address,
-            "this cluster has no key: anyone who can reach the address can run commands on every executor; see docs/security.md"
-        );
+/// The judge of callers' users, if the node needs one (USERS-1).
+fn users(config: &Config, api: &TcpListener) -> Option<Arc<Users>> {
+    if config.security.admits_others() {
+        return None;
     }
+    let users = api.local_addr().and_then(Users::at).inspect_err(|error| {
+        tracing::warn!(
+            %error,
+            "this system does not tell the user of a caller, so every user of this host can run commands on the executors: give the node a key (security.key_file)"
+        );
+    });
+    users.ok().map(Arc::new)
 }
 
 /// The stores, and the id of the node that owns them.

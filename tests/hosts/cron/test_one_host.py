@@ -32,6 +32,7 @@ def test_the_guide(company: Company) -> None:
     # Other users have no rights, and read no token.
     assert "token" in host.call("setpriv --reuid anna env HOME=/home/anna belfry schedule list -N cron").stderr
     host.run("setpriv --reuid anna --regid anna --clear-groups grep -rs -e belfry_ -e . /etc/belfry/local", 2)
+    host.run("systemctl is-active belfry-backup.timer")
     host.run("systemctl start belfry-backup belfry-archive && belfry cluster snapshot verify /var/backups/belfry")
 
     # A daemon that writes to the output of its run outlives the executor.
@@ -69,11 +70,17 @@ def test_a_node_that_has_no_key(company: Company) -> None:
     host.run("echo BELFRY_SECURITY__INSECURE=true >/etc/belfry/node.env && systemctl start belfry-node")
     host.run("belfry --timeout 60s schedule create earlier --by-hand --command true")
     host.run("rm /etc/belfry/node.env && systemctl restart belfry-node belfry-cron")
+    as_anna = "setpriv --reuid anna env HOME=/home/anna belfry --timeout 60s schedule list"
+    assert "serves only its own user and root" in host.call(as_anna).stderr
+    # An upgrade from a release that served everybody asks first.
+    upgrade = "/var/lib/dpkg/info/belfry.preinst upgrade 0.4.0"
+    assert "BELFRY_SECURITY__INSECURE=true" in host.run(upgrade, 1)
     assert "/usr/lib/belfry/secure" in host.run(crontab.command(TAKE), 1)
     assert crontab.marks() == 0
     until("the cause", lambda: "sudo /usr/lib/belfry/secure" in host.call("belfry report").stdout)
 
     host.run("/usr/lib/belfry/secure")
+    host.run(upgrade)
     host.run(crontab.command(TAKE))
     assert crontab.marks() == 2
     host.run("belfry schedule get earlier")

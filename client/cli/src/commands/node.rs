@@ -25,7 +25,7 @@ pub(crate) struct NodeArgs {
     /// `node.data`: the folder of its log and its state.
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
-    /// `security.insecure`: let a new node without a cluster key listen on addresses that other hosts reach.
+    /// `security.insecure`: run without a cluster key, and let every user and host that connects do everything.
     #[arg(long)]
     insecure: bool,
     /// Any other key of the configuration, such as `raft.heartbeat_ms=200`; repeatable.

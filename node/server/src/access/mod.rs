@@ -6,7 +6,7 @@
 //! - ACCESS-1: a caller has the rights that its account has at the moment of the call. Nothing is remembered.
 //! - ACCESS-2: the node that answers a call judges it. A node that passes a call on adds nothing to it.
 //! - ACCESS-3: reads and changes need a [`Permit`]. Only a judgement of the names in the request gives one.
-//! - ACCESS-4: without a cluster key everybody may do everything.
+//! - ACCESS-4: without a cluster key, each caller that the node serves may do everything. USERS-1 says who those are.
 //! - ACCESS-5: one judgement says whether a caller is in force, for new calls and for open streams (`force.rs`).
 //!
 //! A forgotten check does not compile (ACCESS-3). The state machine judges no right, because a right belongs to the
@@ -86,8 +86,11 @@ impl Guard {
         Self(keyring.map(on))
     }
 
-    /// Refuses a connection without TLS where callers must have it.
+    /// Refuses a connection without TLS where callers must have it, and that of another user (USERS-1).
     pub(crate) fn check_connection(&self, connection: Option<&ConnectInfo>) -> Result<(), ApiError> {
+        if connection.is_some_and(|connection| connection.is_of_other_user) {
+            return Err(UnknownCaller::OtherUser.into());
+        }
         let is_plain = connection.is_none_or(|connection| connection.peer == Peer::Plain);
         match &self.0 {
             Some(on) if is_plain && !on.keyring.takes_plain() => Err(UnknownCaller::Plain.into()),
@@ -218,7 +221,7 @@ impl On {
             applied.mark_changed();
             while is_unknown(&judged) {
                 if !matches!(timeout_at(until, applied.changed()).await, Ok(Ok(()))) {
-                    self.check_has_caught_up()?;
+                    self.check_has_caught_up().await?;
                     break;
                 }
                 judged = judge();
@@ -237,8 +240,11 @@ impl On {
         Ok(judged?)
     }
 
-    /// Fails if this node is far behind, for example because it is new: then it knows few tokens.
-    fn check_has_caught_up(&self) -> Result<(), ApiError> {
+    /// Fails if this node may lack a token: it is far behind, for example because it is new, or has no leader to learn from.
+    async fn check_has_caught_up(&self) -> Result<(), ApiError> {
+        if matches!(*self.replica.leadership().borrow(), Leadership::Follower { leader: None }) {
+            self.replica.read_barrier().await?;
+        }
         let raft = self.replica.status();
         let (asked, newest) = (raft.committed_index.max(1), raft.applied_index);
         if newest == 0 || newest + BEHIND_MAX < asked {

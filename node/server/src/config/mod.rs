@@ -476,7 +476,7 @@ section! {
 }
 
 section! {
-    /// Access control. Without a key, everyone has full access. See docs/security.md.
+    /// Access control. Without a key, the node serves only its own user and root, on loopback. See docs/security.md.
     Security {
         /// The cluster key from `belfry key new`: identical on all nodes, and reloaded when it changes. It
         /// makes TLS and tokens required.
@@ -497,8 +497,15 @@ section! {
         /// Directory with `tls.crt` and `tls.key` from your own certificate authority, for callers that
         /// verify host names. Nodes and tokens do not need it.
         tls_dir: String = String::new(),
-        /// Lets a new node without a key listen on addresses that other hosts can reach.
+        /// Lets a node without a key listen on any address, and gives everyone who connects full access.
         insecure: bool = false,
+    }
+}
+
+impl Security {
+    /// Returns true if other users and hosts may connect: the node has a key, or is told to be insecure.
+    pub(crate) fn admits_others(&self) -> bool {
+        !self.key_file.is_empty() || self.insecure
     }
 }
 
@@ -559,12 +566,11 @@ impl Config {
 
     /// The address at which other hosts get in without a key, unless that is wanted.
     pub fn open_address(&self) -> Option<String> {
-        let is_guarded = !self.security.key_file.is_empty() || self.security.insecure;
         let is_open = |address: &&String| {
             address.parse::<std::net::SocketAddr>().is_ok_and(|address| !address.ip().is_loopback())
         };
         let addresses = [&self.listen.api, &self.listen.peer, &self.listen.web];
-        if is_guarded { None } else { addresses.into_iter().find(is_open).cloned() }
+        if self.security.admits_others() { None } else { addresses.into_iter().find(is_open).cloned() }
     }
 
     /// The names and addresses by which others reach this node.

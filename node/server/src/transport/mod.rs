@@ -1,12 +1,13 @@
 //! Makes and accepts connections: over TCP, or over others that the starter of a node brings, as
 //! the simulation does. Connections of callers are limited in number ([`connections`]) and take
-//! turns ([`turns`]). With a cluster key they are secured by TLS ([`secured`]).
+//! turns ([`turns`]). With a cluster key they are secured by TLS ([`secured`]). Without one, their [`users`] count.
 
 mod connections;
 mod secured;
 #[cfg(test)]
 mod tests;
 mod turns;
+mod users;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -33,6 +34,7 @@ use self::connections::Connections;
 pub(crate) use self::connections::{Request, Use};
 pub(crate) use self::secured::{KeyMismatch, Peer, Secured, greet, greet_web, nodes};
 use self::turns::{Caller, Turns};
+pub(crate) use self::users::Users;
 use crate::keyring::Keyring;
 use crate::raft::PeerDialer;
 use crate::shares::Party;
@@ -189,6 +191,23 @@ impl Incoming {
         Self { accepted: accepted.boxed(), overflows }
     }
 
+    /// Upholds USERS-1. A caller of another user gets a refusal for each call. A node just loses its connection.
+    pub(crate) fn only_of(self, users: Option<Arc<Users>>) -> Self {
+        let Some(users) = users else { return self };
+        let judged = self.accepted.filter_map(move |mut accepted| {
+            let is_kept = match &mut accepted {
+                Ok(Accepted::Tcp(stream)) => users.admit(stream),
+                Ok(Accepted::Caller(caller)) => {
+                    caller.is_of_other_user = !caller.socket().is_some_and(|stream| users.admit(stream));
+                    true
+                }
+                Ok(Accepted::Other(_)) | Err(_) => true,
+            };
+            std::future::ready(is_kept.then_some(accepted))
+        });
+        Self { accepted: judged.boxed(), ..self }
+    }
+
     /// The connections that a stream gives.
     pub fn by(connections: BoxStream<'static, io::Result<Box<dyn Connection>>>) -> Self {
         let accepted = connections.map(|connection| connection.map(Accepted::other));
@@ -253,7 +272,7 @@ impl Accepted {
     pub(crate) fn address(&self) -> Option<IpAddr> {
         let address = match self {
             Accepted::Tcp(stream) => stream.peer_addr().ok(),
-            Accepted::Caller(caller) => caller.peer_addr(),
+            Accepted::Caller(caller) => caller.socket()?.peer_addr().ok(),
             Accepted::Other(_) => None,
         };
         address.map(|address| address.ip().to_canonical())
@@ -265,7 +284,8 @@ impl Accepted {
             Accepted::Caller(caller) => Some(caller.seat().use_of().clone()),
             Accepted::Tcp(_) | Accepted::Other(_) => None,
         };
-        ConnectInfo { of, peer, address: self.address() }
+        let is_of_other_user = matches!(self, Accepted::Caller(caller) if caller.is_of_other_user);
+        ConnectInfo { of, peer, address: self.address(), is_of_other_user }
     }
 }
 
@@ -277,6 +297,8 @@ pub(crate) struct ConnectInfo {
     pub(crate) peer: Peer,
     /// Its address.
     pub(crate) address: Option<IpAddr>,
+    /// True if the node does not serve the user of this host who has made it (USERS-1).
+    pub(crate) is_of_other_user: bool,
 }
 
 impl ConnectInfo {

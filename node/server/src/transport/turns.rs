@@ -18,7 +18,6 @@
 //! - TURN-3: after a connection is handed over to other threads, its bytes wake those threads.
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -55,6 +54,7 @@ pub(crate) struct Caller {
     queue: Option<PollSemaphore>,
     turn: Option<Turn>,
     seat: Seat,
+    pub(super) is_of_other_user: bool,
 }
 
 #[derive(Debug)]
@@ -65,7 +65,15 @@ struct Turn {
 
 impl Caller {
     pub(super) fn new(stream: TcpStream, turns: Turns, seat: Seat) -> Self {
-        Self { stream: Some(stream), moved: false, turns, queue: None, turn: None, seat }
+        Self {
+            stream: Some(stream),
+            moved: false,
+            turns,
+            queue: None,
+            turn: None,
+            seat,
+            is_of_other_user: false,
+        }
     }
 
     pub(super) fn seat(&self) -> &Seat {
@@ -118,8 +126,8 @@ impl Caller {
     }
 
     /// The address of the other side, if the connection still has one.
-    pub(super) fn peer_addr(&self) -> Option<SocketAddr> {
-        self.stream.as_ref()?.peer_addr().ok()
+    pub(super) fn socket(&self) -> Option<&TcpStream> {
+        self.stream.as_ref()
     }
 
     #[cfg(test)]
