@@ -77,29 +77,38 @@ said=$(raised chart) || fail "$said"
 [[ $(raised go) = *"client/go has another version"* ]] || fail "release.sh takes a Go module of another version"
 [[ $(raised java) = *"client/java has another version"* ]] || fail "release.sh takes jars of another version"
 
-kubectl kustomize kubernetes | to_json >"$out/kustomize"
-chart | to_json >"$out/helm"
-# Renders the base with these components.
+# Renders the base for the namespace `shop`, with these components.
 overlay() {
     local base
-    mkdir -p "$out/overlay"
+    mkdir -p "$out/overlay/shop"
     base=$(realpath --relative-to="$out/overlay" kubernetes)
-    { echo "resources: [$base]" && echo components: && printf -- '- %s\n' "${@/#/$base/}"; } >"$out/overlay/kustomization.yaml"
+    printf 'namespace: shop\nresources: [../%s/rights]\n' "$base" >"$out/overlay/shop/kustomization.yaml"
+    cat >"$out/overlay/kustomization.yaml" <<YAML
+resources: [$base, shop]
+components: [${1:+$base/$1}]
+patches:
+  - target: {kind: Deployment}
+    patch: '- {op: add, path: /spec/template/spec/containers/0/args/-, value: --kube-namespace=shop}'
+YAML
     kubectl kustomize "$out/overlay" | to_json
 }
-own_secrets=security.keySecret=belfry-key,security.executorSecret=belfry-executor
-overlay secured >"$out/kustomize-secured"
-chart --set "$own_secrets" | to_json >"$out/helm-secured"
-overlay secured migrating >"$out/kustomize-migrating"
+own_secrets='secure=false,security.keySecret=belfry-key,security.executorSecret=belfry-executor,executor.namespaces={shop}'
+overlay >"$out/kustomize"
+chart --set "$own_secrets" | to_json >"$out/helm"
+overlay insecure >"$out/kustomize-insecure"
+chart --set 'security.insecure=true,executor.namespaces={shop}' | to_json >"$out/helm-insecure"
+overlay migrating >"$out/kustomize-migrating"
 chart --set "$own_secrets,security.migrating=true" | to_json >"$out/helm-migrating"
-[ -z "$(overlay paired | jq 'select(.kind | startswith("Role"))')" ] || fail "the component paired leaves rights in Belfry's namespace"
+chart | to_json >"$out/default-values"
+if grep -q INSECURE "$out/default-values" "$out/kustomize"; then fail "a default installation has no key"; fi
+if kubectl kustomize kubernetes | grep -q '^kind: Role'; then fail "the base gives the executors rights in the namespace of the key"; fi
 for values in helm/ci/*.yaml; do
     chart --values "$values" | to_json >"$out/$(basename "$values" .yaml)"
     helm lint --quiet "$out/chart" --values "$values"
 done
 
 # Kubernetes' own schemas, of the oldest version that the chart allows and of the newest. They know nothing of Prometheus' operator.
-for rendered in "$out"/{kustomize,helm,*-secured,*-values}; do
+for rendered in "$out"/{kustomize,helm,*-insecure,*-values}; do
     jq -r 'select(.apiVersion | startswith("monitoring.") | not) | "---", tojson' "$rendered" >"$rendered.yaml"
 done
 for kubernetes in 1.29 1.37; do
@@ -109,13 +118,14 @@ done
 # Kustomize and Helm say the same. Only Helm writes some labels and has hooks, and each has its way to restart nodes when their configuration changes.
 same='
     select(.metadata.annotations["helm.sh/hook"] | not)
+    | if .kind | startswith("Role") then del(.metadata.labels) else . end
     | walk(if type == "object" then
-          del(.["helm.sh/chart", "app.kubernetes.io/managed-by", "app.kubernetes.io/version", "checksum/config"])
+          del(.["helm.sh/chart", "app.kubernetes.io/managed-by", "app.kubernetes.io/version", "checksum/config", "belfry/rollout"])
           | if .annotations == {} then del(.annotations) else . end
       elif type == "array" and all(.[]; type == "object" and has("name")) then sort_by(.name)
       elif type == "string" then sub("^belfry-[a-z0-9]{10}$"; "belfry")
       else . end)'
-for way in "" -secured -migrating; do
+for way in "" -insecure -migrating; do
     for rendered in "kustomize$way" "helm$way"; do
         jq "$same" "$out/$rendered" | jq -sS 'sort_by(.kind, .metadata.name)' >"$out/$rendered.json"
     done
@@ -132,12 +142,8 @@ selection=$(jq -r 'select(.kind == "StatefulSet") | .spec.template.spec.containe
 [ "$selection" = $'belfry/cronjob,tier!=test\n2000' ] || fail "metrics.schedules does not reach the nodes:" "$selection"
 
 # A rollback or an older image must find nothing in node.toml that it refuses, so the hold changes only one variable.
-held=$(diff <(chart) <(chart --set holdFeatureLevel=true) | grep '^[<>]' | grep -v '^> *#' || true)
+held=$(diff <(chart --no-hooks) <(chart --no-hooks --set holdFeatureLevel=true) | grep '^[<>]' | grep -v -e '^> *#' -e belfry/rollout || true)
 [[ $held =~ ^\>\ +'- {name: BELFRY_HOLD_FEATURE_LEVEL, value: "true"}'$ ]] || fail "holdFeatureLevel changes:" "$held"
-
-is_paused() { jq 'select(.metadata.name == "belfry-restore" and .kind == "Job") | any(.spec.template.spec.containers[0].args[]; . == "--paused")' "$@"; }
-[ "$(is_paused "$out/secure-values")" = true ] || fail "backup.restorePaused does not reach the restore"
-[ "$(chart --set backup.claim=files,backup.restore=newest | to_json | is_paused)" = false ] || fail "a restore is paused by default"
 
 jq -es '[.[] | select(.kind == "PrometheusRule").spec.groups[].rules[] | select(.alert).annotations]
     | length > 0 and all(.dashboard == "https://belfry.example.com" and (.runbook | startswith("https://docs.example.com/belfry/runbooks.md#")))' \
@@ -151,10 +157,11 @@ reused=$(chart --set archive.claim=files,archive.name=null,archive.schedule=null
 [ "$reused" = '["--name=history","64Mi"]' ] || fail "with archive.claim alone, the export is: $reused"
 
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
-for wrong in replicas=3 replicaCount=none holdFeatureLevel=yes persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
+for wrong in replicas=3 replicaCount=none holdFeatureLevel=yes persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}',security.insecure=true \
     config='[[webhooks.endpoints]]' config='[webhooks]' \
-    executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}',secure=true \
-    dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=true executor.namespaces='{shop,belfry}',secure=true; do
+    executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}' \
+    dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=false executor.namespaces='{shop,belfry}' \
+    security.insecure=true,security.keySecret=key; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done

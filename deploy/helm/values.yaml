@@ -12,14 +12,14 @@ fullnameOverride: ""           # the name of the release
 # It must also prune, because each change to the executors' account creates a new Job. To run that Job again, delete it and sync.
 
 # Makes a cluster key and the executors' account and token, and lets a schedule make Jobs in its own namespace alone.
-# It needs executor.namespaces. Without a key, every program that reaches port 7400 may do everything.
+# With `false`, bring your own security.keySecret and security.executorSecret, or state security.insecure.
 # The key is in the Secret belfry-key, and executors never get it. Their account belfry-executor may execute executor.pool and edit
 # executor.namespaces. Each upgrade resets those rights, and keeps a valid token in the Secret belfry-executor-token.
 # - To replace the token, revoke it and run `helm upgrade`. A new token takes up to two minutes to reach the pods.
 # - The token never expires. If you set security.token_lifetime_max, supply your own in security.executorSecret.
 # - To change the key (docs/security.md), update the Secret each time the key file changes. `helm upgrade` renews the executors' token.
-# - If you add a key without security.migrating, or leave it out of a later upgrade, the rollout stops at belfry-2. Use `helm rollback`.
-secure: false
+# - If a later upgrade takes the key away, the rollout stops at belfry-2. Use `helm rollback`.
+secure: true
 
 # Nodes. Three survive the loss of one, five of two.
 replicaCount: 3
@@ -33,7 +33,7 @@ removeMembers: true
 # After an upgrade, `helm rollback` works until `belfry cluster raise-level`: docs/kubernetes.md. A new installation is not held.
 # - Set it in the upgrade that brings the new image, or before. Without it, the level rises seconds after the last pod is ready.
 # - A rollback needs the old image under its old tag. After further upgrades, name the old release's last revision from `helm history`.
-# - A rollback after `raise-level` stops at belfry-2, and the other nodes go on. Roll back once more to return to the new release.
+# - A rollback after `raise-level` is refused. One to 0.4.0 stops at belfry-2, and the other nodes go on: roll back once more.
 holdFeatureLevel: false
 # More sections of node.toml, as in docs/configuration.md. The chart writes [node] and [cluster].
 # If pods have only IPv6 addresses, set api = "[::]:7400", peer = "[::]:7401" and admin = "[::]:7402" in [listen] here,
@@ -57,6 +57,7 @@ service:
 security:
   keySecret: ""                # your own Secret with the file cluster.key; then the chart makes no key
   executorSecret: ""           # your own Secret with the executors' token under `token`; then the chart makes no account
+  insecure: false              # runs without a key, whatever `secure` says: every program that reaches port 7400 may do everything
   migrating: false             # also takes callers without a token, until they have theirs
   issuers: []                  # identity providers, with the keys of docs/logins.md: [{name: company, url: …, audience: belfry, sso: true}]
   issuerSecret: ""             # a Secret with their files, which appear in /etc/belfry-issuers
@@ -75,7 +76,6 @@ backup:
   schedule: "17 2 * * *"       # in UTC
   keep: 7                      # snapshots
   restore: ""                  # `newest`, or the name of a file: restores it in place of running the nodes
-  restorePaused: false         # the restored cluster starts no run until `belfry cluster resume`
 # A CronJob exports ended runs and the audit to a claim that you have made in the namespace of the release: docs/history.md.
 # It uses the cluster key, so the files also have the changes of accounts, pools and the cluster. Its pod requests executor.resources.
 # To read the files, mount the claim in a pod that has the group podSecurityContext.fsGroup.
@@ -116,7 +116,7 @@ executor:
   replicaCount: 2
   pool: default                # with `secure`, another pool must be allowed for each namespace: docs/sharing.md
   slots: 100                   # Jobs at once, of each executor
-  namespaces: []               # where it may create Jobs: [shop, billing]. Without any, and without `secure`: in its own
+  namespaces: []               # where it may create Jobs: [shop, billing]. Without any: in `default`, or without `secure` in its own
   serviceAccountName: ""       # one that has the rights already; then the chart makes no roles
   admissionPolicy: false       # refuses a CronJob that has belfry/adopt: "true" and is not suspended. Needs Kubernetes 1.30
   signingKeys: {}              # for signed HTTP requests, a Secret of keys for each namespace: {billing: billing-keys}. See docs/http.md

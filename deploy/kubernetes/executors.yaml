@@ -24,6 +24,7 @@ spec:
           args: [executor, --jobs, --pool=default, --slots=100, "--metrics=0.0.0.0:7402"]
           env:
             - {name: BELFRY_ENDPOINT, value: "belfry:7400"}
+            - {name: BELFRY_TOKEN, valueFrom: {secretKeyRef: {name: belfry-executor, key: token}}}
           ports:
             - {name: admin, containerPort: 7402}
           livenessProbe:

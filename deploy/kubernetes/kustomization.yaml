@@ -1,4 +1,4 @@
-# Three nodes of Belfry, and executors that run Kubernetes Jobs. The base matches the chart's defaults, but has no hooks.
+# Three nodes of Belfry, and executors that run Kubernetes Jobs. It is what the chart makes with your own Secrets, but has no hooks.
 # Take it as a base of your own kustomization: set `namespace`, `images` and patches there.
 #
 # Build and push the image as in docs/kubernetes.md. Then, in a checkout, write an overlay that lets the executors work only in `shop`:
@@ -14,21 +14,19 @@
 #     patches:
 #       - target: {kind: Deployment, name: belfry-executor}
 #         patch: '- {op: add, path: /spec/template/spec/containers/0/args/-, value: --pair-namespace=shop}'
-#     components:
-#       - ../deploy/kubernetes/paired
 #     YAML
 #
-# Without a key, apply it, and you are done. Anyone who reaches port 7400 can then run any pod in `shop`.
+# Without a key, add a component, and you are done. Anyone who reaches port 7400 can then run any pod in `shop`.
+#     echo 'components: [../deploy/kubernetes/insecure]' >> site/kustomization.yaml
 #     kubectl apply -k site
 #     kubectl -n belfry rollout status statefulset/belfry
 #
 # Without a key so far, begin a migration before you add one. It admits callers that have no token yet.
-#     echo '  - ../deploy/kubernetes/migrating' >> site/kustomization.yaml
+#     sed -i s/insecure/migrating/ site/kustomization.yaml
 #
-# For a cluster with a key, create the key, and the executors' account and token:
+# Create the cluster key, and the executors' account and token:
 #     belfry key new site.key
 #     kubectl -n belfry create secret generic belfry-key --from-file=cluster.key=site.key
-#     echo '  - ../deploy/kubernetes/secured' >> site/kustomization.yaml
 #     kubectl apply -k site
 #     kubectl -n belfry rollout status statefulset/belfry
 #     kubectl -n belfry exec belfry-0 -- /belfry account set executors --execute default --edit shop
@@ -43,6 +41,7 @@
 #
 # Later changes:
 # - Before you lower `replicas` from 5 to 3, run `belfry cluster remove belfry-4 belfry-3`. Missing pods would remain members.
+# - Before a change that restarts the nodes, check with `belfry cluster members --expect 3` that none is missing.
 # - To keep a rollback possible, patch BELFRY_HOLD_FEATURE_LEVEL="true" into the StatefulSet with the new image, or before it.
 # - For your own node.toml, add `configMapGenerator: [{name: belfry, behavior: merge, files: [node.toml]}]`.
 #
@@ -50,11 +49,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: belfry
-resources: [nodes.yaml, network.yaml, executors.yaml, rights]
-patches:
-  # Without a namespace the subject follows that of the service account.
-  - target: {kind: RoleBinding}
-    patch: '- {op: remove, path: /subjects/0/namespace}'
+resources: [nodes.yaml, network.yaml, executors.yaml]
 configMapGenerator:
   - name: belfry
     files: [node.toml]

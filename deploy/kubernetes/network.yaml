@@ -7,7 +7,7 @@ spec:
   type: ClusterIP
   selector: {app.kubernetes.io/component: node}
   ports:
-    - {name: api, port: 7400, targetPort: api, appProtocol: kubernetes.io/h2c}
+    - {name: api, port: 7400, targetPort: api, appProtocol: https}
 ---
 # Gives each node a name. Nodes find each other by it before they are ready.
 apiVersion: v1
@@ -19,8 +19,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/component: node}
   ports:
-    - {name: api, port: 7400, targetPort: api, appProtocol: kubernetes.io/h2c}
-    - {name: peer, port: 7401, targetPort: peer, appProtocol: kubernetes.io/h2c}
+    - {name: api, port: 7400, targetPort: api, appProtocol: https}
+    - {name: peer, port: 7401, targetPort: peer, appProtocol: https}
     - {name: admin, port: 7402, targetPort: admin, appProtocol: http}
 ---
 # Without a cluster key nobody is asked who they are, so this says who may reach the API: Belfry itself, namespaces with the

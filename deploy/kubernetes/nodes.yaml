@@ -42,8 +42,9 @@ spec:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             # The whole name: executors in other namespaces look it up, too.
             - {name: BELFRY_NODE__HOST, value: $(POD).belfry-peers.$(NAMESPACE).svc}
-            # The network policy guards the nodes. The component `secured` has a cluster key do it.
-            - {name: BELFRY_SECURITY__INSECURE, value: "true"}
+            - {name: BELFRY_SECURITY__KEY_FILE, value: /etc/belfry-key/cluster.key}
+            # For commands that are given by `kubectl exec`.
+            - {name: BELFRY_KEY_FILE, value: /etc/belfry-key/cluster.key}
             # Quotas follow from the memory.
             - {name: BELFRY_MEMORY_BYTES, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: "1"}}}
           ports:
@@ -74,8 +75,10 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/belfry}
             - {name: data, mountPath: /var/lib/belfry}
+            - {name: key, mountPath: /etc/belfry-key}
       volumes:
         - {name: config, configMap: {name: belfry}}
+        - {name: key, secret: {secretName: belfry-key, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs Belfry on a Kubernetes cluster, runs a Job, restarts, scales and repairs it, reports each step, and removes it again.
-# Needs an image that the cluster can pull (deploy/image/build.sh), and no namespace `belfry`.
+# Needs `belfry` on the PATH, an image that the cluster can pull (deploy/image/build.sh), and no namespace `belfry` or `belfry-jobs`.
 # shellcheck disable=SC2317 # `holds` calls the functions
 set -uo pipefail
 
@@ -38,25 +38,39 @@ holds() {
     printf 'held    %s\n' "$what"
 }
 
-if ! kubectl --context "$context" create namespace belfry; then
-    exit 2
-fi
-trap 'rm -r "$overlay"; kubectl --context "$context" delete namespace belfry' EXIT
-kubectl --context "$context" label namespace belfry pod-security.kubernetes.io/enforce=restricted
+command belfry key new "$overlay/cluster.key" || exit 2
+made=()
+trap 'rm -r "$overlay"; kubectl --context "$context" delete namespace "${made[@]}"' EXIT
+for namespace in belfry belfry-jobs; do
+    kubectl --context "$context" create namespace $namespace || exit 2
+    made+=("$namespace")
+done
+on create secret generic belfry-key --from-file="$overlay/cluster.key"
+kubectl --context "$context" label namespace belfry belfry-jobs pod-security.kubernetes.io/enforce=restricted
 
+mkdir "$overlay/jobs"
+cat >"$overlay/jobs/kustomization.yaml" <<YAML
+namespace: belfry-jobs
+resources: [$(realpath --relative-to="$overlay/jobs" "$here/rights")]
+YAML
 cat >"$overlay/kustomization.yaml" <<YAML
-resources: [$(realpath --relative-to="$overlay" "$here")]
+resources: [$(realpath --relative-to="$overlay" "$here"), jobs]
+patches:
+  - target: {kind: Deployment, name: belfry-executor}
+    patch: '- {op: add, path: /spec/template/spec/containers/0/args/-, value: --pair-namespace=belfry-jobs}'
 images: [{name: belfry, newName: "${image%:*}", newTag: "${image##*:}"}]
 YAML
-holds "the restricted namespace takes the manifests" on apply -k "$overlay"
+holds "the restricted namespace takes the manifests" kubectl --context "$context" apply -k "$overlay"
 holds "three nodes are ready" settled
 holds "they are one cluster" members_are 3
+holds "the executors have an account" belfry account set executors --execute default --edit belfry-jobs
+on create secret generic belfry-executor --from-literal=token="$(belfry account token executors)"
 holds "the executors are ready" on rollout status deployment/belfry-executor --timeout 5m
 
 cat >"$overlay/cronjob.yaml" <<YAML
 apiVersion: batch/v1
 kind: CronJob
-metadata: {name: hello, namespace: belfry}
+metadata: {name: hello, namespace: belfry-jobs}
 spec:
   schedule: "0 3 * * *"
   timeZone: Europe/Berlin
@@ -74,7 +88,7 @@ spec:
 YAML
 import() { belfry import kubernetes - --apply <"$overlay/cronjob.yaml"; }
 holds "a CronJob is imported" import
-holds "its run is a Job, and succeeds" belfry schedule trigger hello -N belfry --wait --wait-timeout 2m
+holds "its run is a Job, and succeeds" belfry schedule trigger hello -N belfry-jobs --wait --wait-timeout 2m
 
 holds "the nodes restart one by one" on rollout restart statefulset/belfry
 holds "and are ready again" settled
@@ -88,6 +102,6 @@ holds "a node loses its volume" on delete pvc data-belfry-1 --wait=false
 holds "and its pod" on delete pod belfry-1
 holds "it comes back" settled
 holds "and is a member again" members_are 3
-holds "the ledger has the run" belfry run list hello -N belfry
+holds "the ledger has the run" belfry run list hello -N belfry-jobs
 
 exit "$failed"

@@ -2,6 +2,7 @@
 image: {repository: registry.example/belfry, tag: "1", pullPolicy: Always}
 imagePullSecrets: [{name: registry}]
 fullnameOverride: cron
+secure: false
 replicaCount: 5
 holdFeatureLevel: true
 config: |

@@ -1,5 +1,6 @@
 # One node alone, without all that can be left out.
 replicaCount: 1
+security: {insecure: true}
 removeMembers: false
 podSecurityContext: {fsGroup: null}
 networkPolicy: {enabled: false}

@@ -1,5 +1,4 @@
 # The documented installation, while it is being restored.
-secure: true
 executor: {namespaces: [shop, billing], signingKeys: {billing: billing-keys}}
-backup: {claim: belfry-backup, restore: newest, restorePaused: true}
+backup: {claim: belfry-backup, restore: newest}
 archive: {claim: belfry-archive}

@@ -59,14 +59,31 @@ join = [{{ join ", " $join }}]
 {{- end }}
 {{- end }}
 
+{{- /* Not empty if the chart makes the key and the executors' account. */}}
+{{- define "belfry.secure" -}}
+{{ if and .Values.secure (not .Values.security.insecure) }}true{{ end }}
+{{- end }}
+
 {{- /* The Secret with the cluster key. Empty if the cluster has no key. */}}
 {{- define "belfry.keySecret" -}}
-{{ .Values.security.keySecret | default (ternary (printf "%s-key" (include "belfry.fullname" .)) "" (not (not .Values.secure))) }}
+{{- $secret := .Values.security.keySecret | default (ternary (printf "%s-key" (include "belfry.fullname" .)) "" (eq (include "belfry.secure" .) "true")) }}
+{{- if and $secret .Values.security.insecure }}
+{{- fail "security.insecure cannot be combined with security.keySecret: leave one of the two out" }}
+{{- end }}
+{{- if not (or $secret .Values.security.insecure) }}
+{{- fail "secure=false leaves the cluster without a key. Either set secure=true, and security.migrating=true until the callers of a running cluster have tokens, or set security.insecure=true, which lets everybody who reaches port 7400 run any pod" }}
+{{- end }}
+{{- $secret }}
+{{- end }}
+
+{{- /* The namespaces in which the executors make Jobs, as a list. With `secure`, never that of the key. */}}
+{{- define "belfry.jobNamespaces" -}}
+{{ .Values.executor.namespaces | default (list (ternary "default" .Release.Namespace (eq (include "belfry.secure" .) "true"))) | toJson }}
 {{- end }}
 
 {{- /* The Secret into which the chart puts the executors' token. Empty if the chart makes no token. */}}
 {{- define "belfry.tokenSecret" -}}
-{{- if and .Values.secure .Values.executor.enabled (not .Values.security.executorSecret) }}
+{{- if and (include "belfry.secure" .) .Values.executor.enabled (not .Values.security.executorSecret) }}
 {{- include "belfry.fullname" . }}-executor-token
 {{- end }}
 {{- end }}
@@ -75,9 +92,9 @@ join = [{{ join ", " $join }}]
 {{- define "belfry.dashboardHosts" -}}
 {{- $hosts := (.Values.dashboard | default dict).hosts | default list }}
 {{- if and $hosts (not (include "belfry.keySecret" .)) }}
-{{- fail "dashboard.hosts needs a cluster key: set secure=true" }}
+{{- fail "dashboard.hosts needs a cluster key: leave security.insecure out" }}
 {{- end }}
-{{- if or $hosts .Values.secure }}
+{{- if or $hosts (include "belfry.secure" .) }}
 {{- $service := printf "%s-dashboard" (include "belfry.fullname" .) }}
 {{- concat $hosts (list $service (printf "%s.%s" $service .Release.Namespace) (printf "%s.%s.svc" $service .Release.Namespace)) | toJson }}
 {{- end }}

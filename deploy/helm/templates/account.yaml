@@ -6,7 +6,7 @@ post-install hook: `helm --wait` and Argo CD run those only when everything is r
 {{- if and $secret (not (include "belfry.restore" .)) }}
 {{- $name := include "belfry.fullname" . }}
 {{- $account := printf "%s-token" $name }}
-{{- $args := list "kubernetes" "account" (printf "%s-executor" $name) (printf "--token-secret=%s" $secret) (printf "--execute=%s" .Values.executor.pool) (printf "--edit=%s" (join "," .Values.executor.namespaces)) }}
+{{- $args := list "kubernetes" "account" (printf "%s-executor" $name) (printf "--token-secret=%s" $secret) (printf "--execute=%s" .Values.executor.pool) (printf "--edit=%s" (join "," (include "belfry.jobNamespaces" . | fromJsonArray))) }}
 {{- $pod := include "belfry.commandPod" (dict "root" . "component" "token" "restart" "OnFailure" "account" $account "args" $args) }}
 {{- $secrets := dict "apiGroups" (list "") "resources" (list "secrets") }}
 {{- $rules := list (merge (dict "verbs" (list "create")) $secrets) (merge (dict "verbs" (list "get" "patch") "resourceNames" (list $secret)) $secrets) }}

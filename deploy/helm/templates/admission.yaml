@@ -10,7 +10,7 @@ spec:
   matchConstraints:
     namespaceSelector:
       matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: In, values: {{ .Values.executor.namespaces | default (list .Release.Namespace) | toJson }}}
+        - {key: kubernetes.io/metadata.name, operator: In, values: {{ include "belfry.jobNamespaces" . }}}
     resourceRules: [{apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [cronjobs]}]
   validations:
     - expression: "object.metadata.?annotations[?'belfry/adopt'].orValue('') != 'true' || object.spec.suspend"

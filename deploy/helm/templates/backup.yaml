@@ -6,9 +6,6 @@
 {{- $file := ternary "/backup" (printf "/backup/%s" $backup.restore) (eq $backup.restore "newest") }}
 {{- $host := printf "%s-0.%s-peers.%s.svc" $name $name .Release.Namespace }}
 {{- $args := list "cluster" "snapshot" "restore" $file "--data=/data" "--node-id=1" (printf "--api=%s:7400" $host) (printf "--peer=%s:7401" $host) }}
-{{- if $backup.restorePaused }}
-{{- $args = append $args "--paused" }}
-{{- end }}
 # The volume of the first node. It stays when the value is taken back.
 apiVersion: v1
 kind: PersistentVolumeClaim

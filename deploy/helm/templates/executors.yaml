@@ -3,18 +3,16 @@
 {{- $account := include "belfry.executorAccount" . }}
 {{- $selector := printf "%s\napp.kubernetes.io/component: executor" (include "belfry.selector" .) }}
 {{- $token := include "belfry.tokenSecret" . }}
+{{- $namespaces := include "belfry.jobNamespaces" . | fromJsonArray }}
 {{- with .Values.executor }}
-{{- if and $.Values.secure (not .namespaces) }}
-{{- fail "secure=true needs executor.namespaces: name the namespaces of your Jobs, such as {shop,billing}, or set executor.enabled=false" }}
-{{- end }}
-{{- if and $.Values.secure (has $.Release.Namespace .namespaces) }}
+{{- if and (include "belfry.secure" $) (has $.Release.Namespace $namespaces) }}
 {{- fail (printf "executor.namespaces has %s, the namespace of this release, where a Job could read the cluster key: install Belfry into a namespace of its own" $.Release.Namespace) }}
 {{- end }}
-{{- if and .signingKeys (or (not .namespaces) (has $.Release.Namespace .namespaces)) }}
+{{- if and .signingKeys (has $.Release.Namespace $namespaces) }}
 {{- fail (printf "executor.signingKeys needs executor.namespaces without %s, the namespace of this release, where a Job could read the keys" $.Release.Namespace) }}
 {{- end }}
 {{- range $namespace, $_ := .signingKeys }}
-{{- if and $.Values.secure (not (has $namespace $.Values.executor.namespaces)) }}
+{{- if and (include "belfry.secure" $) (not (has $namespace $namespaces)) }}
 {{- fail (printf "executor.signingKeys has %s, whose runs the executors do not take: add it to executor.namespaces" $namespace) }}
 {{- end }}
 {{- end }}
@@ -64,8 +62,8 @@ spec:
             - --pool={{ .pool }}
             - --slots={{ int .slots }}
             - --metrics=0.0.0.0:7402
-            {{- range .namespaces }}
-            - --{{ if $.Values.secure }}pair{{ else }}kube{{ end }}-namespace={{ . }}
+            {{- range ternary $namespaces .namespaces (eq (include "belfry.secure" $) "true") }}
+            - --{{ if (include "belfry.secure" $) }}pair{{ else }}kube{{ end }}-namespace={{ . }}
             {{- end }}
             {{- if .signingKeys }}
             - --signing-keys=/etc/belfry-signing-keys
@@ -119,7 +117,7 @@ metadata:
   name: {{ $account }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" $ | nindent 4 }}
-{{- range .namespaces | default (list $.Release.Namespace) }}
+{{- range $namespaces }}
 ---
 # What the executors may do, in one namespace.
 apiVersion: rbac.authorization.k8s.io/v1

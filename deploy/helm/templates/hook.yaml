@@ -1,13 +1,13 @@
 {{- /*
 Runs before anything else changes: makes the cluster key if it is missing, and removes the members of pods that will go.
-It fails if a restore would stop nodes that run.
+It fails if the change is unsafe: see `belfry kubernetes prepare`.
 An upgrade with --reuse-values may lack `removeMembers`, which then counts as true.
 */}}
 {{- $name := include "belfry.fullname" . }}
 {{- $args := list }}
 {{- $rules := list }}
 {{- $events := "pre-upgrade,pre-rollback" }}
-{{- $makesKey := and .Values.secure (not .Values.security.keySecret) }}
+{{- $makesKey := and (include "belfry.secure" .) (not .Values.security.keySecret) }}
 {{- if $makesKey }}
 {{- $key := include "belfry.keySecret" . }}
 {{- $events = printf "pre-install,%s" $events }}
@@ -20,7 +20,12 @@ An upgrade with --reuse-values may lack `removeMembers`, which then counts as tr
 {{- if include "belfry.restore" . }}
 {{- $args = append $args "--restore" }}
 {{- end }}
-{{- if $args }}
+{{- if and (include "belfry.keySecret" .) (not .Values.security.migrating) }}
+{{- $args = append $args "--needs-tokens" }}
+{{- end }}
+{{- if and (ne (toString (.Values.updateStrategy | default dict).type) "OnDelete") (not (include "belfry.restore" .)) }}
+{{- $args = append $args (printf "--rollout=%s" (include "belfry.rollout" .)) }}
+{{- end }}
 {{- $args = append $args (printf "--stateful-set=%s" $name) }}
 {{- $rules = append $rules (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get")) }}
 {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
@@ -46,4 +51,3 @@ spec:
   activeDeadlineSeconds: 280
   ttlSecondsAfterFinished: 86400
   template: {{- $pod | nindent 4 }}
-{{- end }}

@@ -1,4 +1,4 @@
-# Beside `secured`, while a running cluster gets its key: the nodes also take nodes and callers that have none yet.
+# In place of `insecure`, while a running cluster gets its key: the nodes also take nodes and callers that have none yet.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

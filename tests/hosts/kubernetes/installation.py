@@ -155,7 +155,7 @@ def install() -> None:
         create_namespace(namespace)
     restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
     api("PATCH", path("namespaces", name="belfry"), {"metadata": {"labels": restricted}})
-    values = f"secure=true,executor.namespaces={{{','.join(TEAMS)}}}"
+    values = f"executor.namespaces={{{','.join(TEAMS)}}}"
     helm("upgrade", "--install", "belfry", "deploy/helm", "-n", "belfry", *SMALL, "--set", values)
     if exists:
         kubectl("-n", "belfry", "delete", "pods", "-l", "app.kubernetes.io/component in (node,executor)")

@@ -32,7 +32,7 @@ from hosts.kubernetes.kube import (
     wait_for,
 )
 
-SECURE = "secure=true,executor.namespaces={shop}"
+SECURE = "executor.namespaces={shop}"
 RELEASE = ("belfry", "deploy/helm", "-n", "belfry")
 WAIT = ("--wait", f"--timeout={DEADLINE:.0f}s")
 
@@ -52,6 +52,12 @@ def install(values: str) -> Installation:
 
 def upgrade(values: str, *flags: str) -> None:
     helm("upgrade", *RELEASE, "--reuse-values", *WAIT, "--wait-for-jobs", "--set", values, *flags)
+
+
+def refusal(*arguments: str) -> str:
+    refused = run("helm", *arguments, check=False)
+    assert refused.returncode != 0
+    return refused.stdout + refused.stderr
 
 
 def secret(name: str, file: str) -> str:
@@ -240,7 +246,7 @@ def test_members_that_cannot_be_removed_keep_their_pods_and_forgotten_ones_are_f
     wait_for_members(belfry, 3)
     helm("test", "belfry", "-n", "belfry")
 
-    # The pod that would stay cannot start. That stops a smaller number, and no other upgrade.
+    # The pod that would stay cannot start. That stops a smaller number and a restart, and no other upgrade.
     kubectl("-n", "belfry", "set", "image", "pod/belfry-0", "belfry=missing:0")
     wait_for("a silent member", lambda: belfry.call("cluster", "members", "--expect=3", check=False).returncode == 8)
     assert run("helm", "upgrade", *RELEASE, "--reuse-values", "--set", "replicaCount=1", check=False).returncode != 0
@@ -248,6 +254,25 @@ def test_members_that_cannot_be_removed_keep_their_pods_and_forgotten_ones_are_f
     assert get("statefulsets", "belfry", "belfry")["spec"]["replicas"] == 3
     assert len(belfry("cluster", "members")["members"]) == 3
     helm("upgrade", *RELEASE, "--reuse-values", "--set", "replicaCount=3")
+
+    def nodes() -> set[str]:
+        return {pod["metadata"]["uid"] for pod in items("pods", "belfry", "app.kubernetes.io/component=node")}
+
+    before = nodes()
+    assert "would end the majority" in refusal("upgrade", *RELEASE, "--reuse-values", "--set", "podLabels.new=a")
+    helm("upgrade", *RELEASE, "--reuse-values", "--set", "podLabels.new=a,updateStrategy.type=OnDelete")
+    assert nodes() == before
+    kubectl("-n", "belfry", "delete", "pod", "belfry-0")
+    wait_for_members(belfry, 3)
+    upgrade("updateStrategy.type=RollingUpdate")
+    wait_for("new pods", lambda: not nodes() & before)
+
+    # The upgrade that repairs a rollout passes.
+    wait_for_members(belfry, 3)
+    helm("upgrade", *RELEASE, "--reuse-values", "--set", "config=[unknown]")
+    wait_for("a silent member", lambda: belfry.call("cluster", "members", "--expect=3", check=False).returncode == 8)
+    upgrade("config=")
+    wait_for_members(belfry, 3)
 
 
 @pytest.mark.long
@@ -277,7 +302,7 @@ def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -
 
     helm("uninstall", "belfry", "-n", "belfry", "--wait")
     kubectl("-n", "belfry", "delete", "pvc", "-l", "app.kubernetes.io/instance=belfry")
-    helm("install", *RELEASE, *SMALL, "--set", values, "--set", f"backup.restore={older},backup.restorePaused=true")
+    helm("install", *RELEASE, *SMALL, "--set", values, "--set", f"backup.restore={older}")
     kubectl("-n", "belfry", "wait", "job/belfry-restore", "--for", "condition=Complete", WAIT[1])
     wait_for("the end of the old cluster's Jobs", lambda: all(map(has_ended, items("pods", "shop"))))
     ran = witness.lines()
@@ -335,7 +360,7 @@ def test_the_rendered_chart_works_in_the_order_of_argo_cd(witness: Witness) -> N
     belfry, key = Installation(), secret("belfry-key", "cluster.key")
     ticks = Ticks(belfry, witness)
     sync(SECURE)
-    sync("secure=true,executor.namespaces={shop,billing},replicaCount=1")
+    sync("executor.namespaces={shop,billing},replicaCount=1")
     assert secret("belfry-key", "cluster.key") == key
     assert rights(belfry) == (["default"], ["billing", "shop"])
     wait_for_members(belfry, 1)
@@ -352,9 +377,12 @@ def released_chart(folder: Path) -> Path:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
-def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witness, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("old", "new"), [("secure=true", ""), ("replicaCount=3", ",security.insecure=true")])
+def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(
+    witness: Witness, tmp_path: Path, old: str, new: str
+) -> None:
     chart = released_chart(tmp_path)
-    helm("install", "belfry", chart, "-n", "belfry", *SMALL, *WAIT, "--set", f"{SECURE},image.tag=last")
+    helm("install", "belfry", chart, "-n", "belfry", *SMALL, *WAIT, "--set", f"{SECURE},{old},image.tag=last")
     belfry = Installation()
     ticks = Ticks(belfry, witness)
     level = belfry("cluster", "status")["feature_level"]
@@ -363,14 +391,20 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witn
         return {member.get("feature_level", 0) for member in belfry("cluster", "members")["members"]}
 
     def try_the_upgrade() -> None:
-        upgrade("image.tag=,holdFeatureLevel=true")
+        command = ("upgrade", *RELEASE, "--reset-then-reuse-values", *WAIT, "--set")
+        if new:
+            said = refusal(*command, "image.tag=")
+            assert "security.migrating=true" in said
+            assert "security.insecure=true" in said
+            assert understood() == {level}
+        helm(*command, f"image.tag=,holdFeatureLevel=true{new}")
         wait_for("new programs on all nodes", lambda: min(understood()) > level)
         ticks.check()
         assert belfry("cluster", "status")["feature_level"] == level
 
     try_the_upgrade()
     belfry.create("shop/new", job(witness.pod("true")))
-    helm("rollback", "belfry", "-n", "belfry", *WAIT)
+    helm("rollback", "belfry", "1", "-n", "belfry", *WAIT)
     wait_for("old programs on all nodes", lambda: understood() == {level})
     helm("test", "belfry", "-n", "belfry")
     belfry("schedule", "get", "shop/new")
@@ -378,5 +412,6 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witn
 
     try_the_upgrade()
     kubectl("-n", "belfry", "exec", "belfry-0", "--", "/belfry", "cluster", "raise-level")
+    upgrade("executor.slots=50")
     wait_for("the new level", lambda: belfry("cluster", "status")["feature_level"] > level)
     ticks.check()

@@ -1,7 +1,7 @@
 """The commands of docs/kubernetes.md, in order and in one shell, as a reader gives them.
 
 A block runs below `<!-- run on Kubernetes -->`. With ` with a key` or ` without a key` at the end of that mark it runs
-only for that reader. The reader without a key leaves `secure=true` out of the installation. `<!-- on Kubernetes:
+only for that reader. The reader without a key installs with `security.insecure=true`. `<!-- on Kubernetes:
 COMMAND -->` provides something that the text assumes, or checks a result.
 
 The steps for Kustomize are the indented lines in the header of deploy/kubernetes/kustomization.yaml. A step whose
@@ -40,7 +40,7 @@ def commands(text: str, reader: str) -> str:
         assert hidden or re.fullmatch("run on Kubernetes( with(out)? a key)?", mark), f"this is never run:\n{block}"
         if hidden or mark in ("run on Kubernetes", f"run on Kubernetes {reader}"):
             script += f"{block}{hidden}\n"
-    return script.replace("'secure=true,", "'") if reader == "without a key" else script
+    return script.replace("'image.", "'security.insecure=true,image.") if reader == "without a key" else script
 
 
 def kustomize_commands(reader: str) -> str:

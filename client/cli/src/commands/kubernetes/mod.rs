@@ -23,7 +23,7 @@ use crate::exit::{Exit, Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KubernetesCommand {
-    /// Before an installation or an upgrade: make the cluster key, and remove the members of pods that will go.
+    /// Before an installation or an upgrade: refuse one that is unsafe, make the cluster key, and remove the members of pods that will go.
     Prepare(prepare::PrepareArgs),
     /// Give an account exactly these permissions, and keep a valid token of it in a Secret.
     Account(account::AccountArgs),

@@ -5,9 +5,13 @@
 //!   hook fails, and the StatefulSet keeps its pods.
 //! - PREPARE-3: an upgrade that takes no pod away does not need a working cluster, because it may be the repair.
 //! - PREPARE-4: a restore never stops nodes that run.
+//! - PREPARE-5: the nodes restart only if a majority stays up.
+//! - PREPARE-6: no release replaces the nodes unless it understands their feature level. A rollback runs the hook of the older release.
+//! - PREPARE-7: nodes without a key get one only by a migration, which locks no caller out.
 
+use belfry_core::FEATURE_LEVEL;
 use belfry_kube::metadata::{Metadata, Object};
-use belfry_sdk::pb;
+use belfry_sdk::{Client, pb};
 use belfry_trust::ClusterKeys;
 use clap::Args;
 use serde::Deserialize;
@@ -20,6 +24,8 @@ use crate::output::{prose, warning};
 
 /// The port of the API in the chart.
 const API_PORT: u16 = 7400;
+/// The annotation of the StatefulSet that has the digest of its pods.
+const ROLLOUT: &str = "belfry/rollout";
 
 #[derive(Debug, Args)]
 pub(crate) struct PrepareArgs {
@@ -35,6 +41,12 @@ pub(crate) struct PrepareArgs {
     /// The release restores a snapshot: fail if its nodes run.
     #[arg(long, requires = "stateful_set")]
     restore: bool,
+    /// Digest of the pods that the release rolls out. If it is not the StatefulSet's, fail unless a majority stays up.
+    #[arg(long, value_name = "DIGEST", requires = "stateful_set")]
+    rollout: Option<String>,
+    /// The release refuses callers without a token: fail if its nodes have no key yet.
+    #[arg(long, requires = "stateful_set")]
+    needs_tokens: bool,
 }
 
 pub(super) async fn run(context: &Context, namespace: &Namespace, args: &PrepareArgs) -> Result<(), Failure> {
@@ -50,24 +62,63 @@ pub(super) async fn run(context: &Context, namespace: &Namespace, args: &Prepare
             "backup.restore is set while the nodes run: remove the value, or uninstall the release first";
         return Err(Failure::new(Exit::Failed, why));
     }
+    if args.needs_tokens && set.as_ref().is_some_and(StatefulSet::runs_without_key) {
+        let why = "the nodes have no cluster key, and this upgrade would lock their callers out. Either add a key with \
+                   security.migrating=true, hand out tokens, and unset that value, or set security.insecure=true, which lets \
+                   everybody who reaches port 7400 run any pod";
+        return Err(Failure::new(Exit::Failed, why));
+    }
     if let Some(secret) = &args.key_secret {
         provide_key(namespace, secret, set.as_ref()).await?;
     }
-    let (Some(set), Some(replicas)) = (set, args.replicas) else { return Ok(()) };
-    let name = &set.metadata.name;
-    let pods = Pods { name, service: set.spec["serviceName"].as_str().unwrap_or_default(), replicas };
+    let Some(set) = set else { return Ok(()) };
     let present = set.spec["replicas"].as_u64().unwrap_or_default();
-    if replicas < present {
-        let subject = format!("cannot go from {present} to {replicas} nodes");
-        return remove_surplus(context, &pods).await.map_err(|failure| failure.about(&subject));
+    let replicas = args.replicas.unwrap_or(present);
+    let pods = Pods {
+        name: &set.metadata.name,
+        service: set.spec["serviceName"].as_str().unwrap_or_default(),
+        replicas,
+    };
+    let shrinks = replicas < present;
+    if !shrinks && set.status["readyReplicas"].as_u64().unwrap_or_default() == 0 {
+        return Ok(());
     }
-    // `kubectl scale` may have left members behind (PREPARE-3).
-    if set.status["readyReplicas"].as_u64() > Some(0)
-        && let Err(failure) = remove_surplus(context, &pods).await
-    {
+    let unchecked = |failure: Failure| {
+        if shrinks {
+            return Err(failure.about(&format!("cannot go from {present} to {replicas} nodes")));
+        }
+        // PREPARE-3
         warning(&format!("the members were not checked: {failure}"));
+        Ok(())
+    };
+    let (client, cluster) = match members(context, &pods).await {
+        Ok(found) => found,
+        Err(failure) => return unchecked(failure),
+    };
+    let rolls = args
+        .rollout
+        .as_ref()
+        .is_some_and(|digest| set.metadata.annotations.get(ROLLOUT) != Some(digest.as_str()));
+    let obstacle = level_obstacle(cluster.feature_level)
+        .or_else(|| pods.rollout_obstacle(&cluster.members).filter(|_| rolls));
+    if let Some(why) = obstacle {
+        return Err(Failure::new(Exit::Failed, why));
+    }
+    // `kubectl scale` may have left members behind.
+    if args.replicas.is_some() {
+        remove_surplus(&client, &pods, &cluster.members).await.or_else(unchecked)?;
     }
     Ok(())
+}
+
+/// Upholds PREPARE-6.
+fn level_obstacle(level: u32) -> Option<String> {
+    (level > FEATURE_LEVEL).then(|| {
+        format!(
+            "the cluster is at feature level {level}, and this release understands only {FEATURE_LEVEL}, so its nodes would not start: \
+             stay with the newer release, or restore a snapshot from before the level rose"
+        )
+    })
 }
 
 async fn provide_key(namespace: &Namespace, secret: &str, set: Option<&StatefulSet>) -> Result<(), Failure> {
@@ -91,13 +142,17 @@ async fn provide_key(namespace: &Namespace, secret: &str, set: Option<&StatefulS
     Ok(())
 }
 
-async fn remove_surplus(context: &Context, pods: &Pods<'_>) -> Result<(), Failure> {
+async fn members(context: &Context, pods: &Pods<'_>) -> Result<(Client, pb::ListMembersResponse), Failure> {
     // The Service also leads to nodes that were just removed.
     let staying =
         (0..pods.replicas).map(|ordinal| format!("{}-{ordinal}.{}:{API_PORT}", pods.name, pods.service));
     let client = context.client_of(staying)?;
-    let members = client.list_members(pb::ListMembersRequest {}).await?.members;
-    for member in pods.surplus(&members).map_err(|why| Failure::new(Exit::Failed, why))? {
+    let members = client.list_members(pb::ListMembersRequest {}).await?;
+    Ok((client, members))
+}
+
+async fn remove_surplus(client: &Client, pods: &Pods<'_>, members: &[pb::Member]) -> Result<(), Failure> {
+    for member in pods.surplus(members).map_err(|why| Failure::new(Exit::Failed, why))? {
         client
             .remove_member(pb::RemoveMemberRequest { node_id: member.node_id, validate_only: false })
             .await?;
@@ -112,6 +167,13 @@ struct StatefulSet {
     spec: Value,
     #[serde(default)]
     status: Value,
+}
+
+impl StatefulSet {
+    fn runs_without_key(&self) -> bool {
+        let volumes = self.spec["template"]["spec"]["volumes"].as_array();
+        self.spec["replicas"] != 0 && !volumes.into_iter().flatten().any(|volume| volume["name"] == "key")
+    }
 }
 
 impl Object for StatefulSet {
@@ -149,6 +211,29 @@ impl Pods<'_> {
         Ok(going)
     }
 
+    /// Upholds PREPARE-5. Kubernetes replaces the pods from the highest number down. It waits for each, and does not look at lower ones.
+    fn rollout_obstacle(&self, members: &[pb::Member]) -> Option<String> {
+        let stays = |it: &&pb::Member| {
+            it.role() != pb::member::Role::Learner && self.ordinal(it) < Some(self.replicas)
+        };
+        let (up, silent): (Vec<_>, Vec<_>) =
+            members.iter().filter(stays).partition(|it| it.feature_level.is_some());
+        let first = up.iter().filter_map(|it| self.ordinal(it)).max()?;
+        let missing = silent.iter().filter(|it| self.ordinal(it) < Some(first));
+        let missing: Vec<_> =
+            missing.map(|it| it.peer_address.split('.').next().unwrap_or_default()).collect();
+        let voters = up.len() + silent.len();
+        (!missing.is_empty() && (voters - missing.len() - 1) * 2 <= voters).then(|| {
+            format!(
+                "{} does not answer, so the restart of {}-{first} would end the majority. Bring the missing pod back first. If this \
+                 upgrade repairs it, add updateStrategy.type=OnDelete, delete that pod, and then upgrade with \
+                 updateStrategy.type=RollingUpdate",
+                missing.join(" and "),
+                self.name
+            )
+        })
+    }
+
     /// The number of the member's pod. `None` for a member outside of the StatefulSet.
     fn ordinal(&self, member: &pb::Member) -> Option<u64> {
         let mut labels = member.peer_address.split(['.', ':']);
@@ -164,7 +249,7 @@ mod tests {
     use super::*;
 
     /// One member for each letter: `L`eader, `F`ollower, `S`ilent follower, or `N`ew learner.
-    fn surplus(letters: &str, replicas: u64) -> Result<Vec<u64>, String> {
+    fn members(letters: &str) -> Vec<pb::Member> {
         let member = |(node_id, letter): (u64, char)| pb::Member {
             node_id,
             peer_address: format!("cron-{node_id}.cron-peers.ops.svc:7401"),
@@ -177,7 +262,11 @@ mod tests {
             .into(),
             ..Default::default()
         };
-        let members: Vec<_> = (0..).zip(letters.chars()).map(member).collect();
+        (0..).zip(letters.chars()).map(member).collect()
+    }
+
+    fn surplus(letters: &str, replicas: u64) -> Result<Vec<u64>, String> {
+        let members = members(letters);
         let going = Pods { name: "cron", service: "cron-peers", replicas }.surplus(&members)?;
         Ok(going.iter().map(|member| member.node_id).collect())
     }
@@ -195,6 +284,26 @@ mod tests {
         for (letters, replicas) in [("SLF", 1), ("SLF", 2), ("SSLFF", 3), ("NLF", 1)] {
             assert!(surplus(letters, replicas).unwrap_err().contains("voters that would stay"), "{letters}");
         }
+    }
+
+    #[test]
+    fn prepare_5_no_restart_ends_the_majority_unless_the_missing_pod_goes_first() {
+        let obstacle = |letters: &str| {
+            Pods { name: "cron", service: "cron-peers", replicas: letters.len() as u64 }
+                .rollout_obstacle(&members(letters))
+        };
+        for letters in ["L", "LF", "LFF", "LFS", "SLFFF", "LFFSS", "SLFFS"] {
+            assert_eq!(obstacle(letters), None, "{letters}");
+        }
+        for letters in ["SLF", "LSF", "SSLFF", "SLFN"] {
+            assert!(obstacle(letters).unwrap().contains("would end the majority"), "{letters}");
+        }
+    }
+
+    #[test]
+    fn prepare_6_only_a_higher_level_stops_this_release() {
+        assert_eq!(level_obstacle(FEATURE_LEVEL), None);
+        assert!(level_obstacle(FEATURE_LEVEL + 1).unwrap().contains("would not start"));
     }
 
     #[test]
