@@ -76,7 +76,7 @@ async fn users_1_a_node_without_a_key_serves_another_user_only_if_it_is_insecure
     let belfry = public.path().join("belfry");
     std::fs::copy(binary::belfry().unwrap(), &belfry).unwrap();
     for (config, is_served) in [("", false), ("[security]\ninsecure = true", true)] {
-        let cluster = Cluster::start(1, config).await.unwrap();
+        let cluster = Cluster::start(1, &format!("web = \"127.0.0.1:0\"\n{config}")).await.unwrap();
         let create = [
             "--endpoint",
             &cluster.endpoint(1),

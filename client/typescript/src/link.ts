@@ -128,7 +128,7 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
       stopLooking();
       if (isOver) return;
       const isAccepted = wasWelcomed || (!!reply.welcome && !isReplaced(reply.welcome));
-      if (isAccepted && reply.mark.length > 0) mark = reply.mark;
+      if (isAccepted && (reply.welcome || reply.mark.length > 0)) mark = reply.mark;
       if (reply.keepAlive) leases.renewed(unanswered.shift() ?? 0);
       if (wasWelcomed) leases.heard(reply);
       else if (reply.welcome && !isAccepted) close("belongs to a cluster that a restore has replaced");

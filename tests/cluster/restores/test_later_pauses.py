@@ -40,7 +40,8 @@ def test_a_paused_restore_waits_for_a_person(clusters: Clusters) -> None:
         assert {row["state"] for row in cluster.rows(f"pay --from {stamp(hour(6))}")} == {"DUE"}
         assert witness.starts() == before
         # The executor tells each leader when the lost cluster stopped.
-        (seen,) = re.findall(r"last heard from the lost cluster at (\S+),", str(cluster.wait_for_cause("CLUSTER_PAUSED")))
+        steps = str(cluster.wait_for_cause("CLUSTER_PAUSED")["steps"])
+        (seen,) = re.findall(r"last heard from the lost cluster at (\S+),", steps)
         assert hour(3) <= seconds(seen) < hour(4)
 
     strike_in_vain(6)

@@ -159,6 +159,9 @@ class Cluster(Cli):
         done = self.call(f"cluster snapshot restore {snapshot} {place}")
         assert done.returncode == 0, done.stderr
         self.start([first])
+        # The former token is suspended.
+        del self.tokens[ADMIN]
+        self.add_account(ADMIN, "--admin")
         self.start(others)
         self.wait_for_voters(len(self.nodes))
         return done.stdout + done.stderr

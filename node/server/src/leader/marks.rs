@@ -143,6 +143,12 @@ impl Marks {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).1.clone()
     }
 
+    /// The mark for a Welcome, which replaces the executor's `own` even if it is empty (MARK-5).
+    pub(super) fn newest_or(&self, own: Bytes) -> Bytes {
+        let newest = self.newest();
+        if newest.is_empty() { own } else { newest }
+    }
+
     /// Writes a mark of the entries that are applied by now.
     pub(super) fn renew(&self, replica: &Replica, now: UnixMillis) {
         let mark = replica.read_at(|at, state| {

@@ -157,6 +157,7 @@ struct Greeting {
     executor: Executor,
     /// The leases that it holds.
     held: Vec<pb::Held>,
+    mark: bytes::Bytes,
     answers: Answers,
     /// The answer to its declaration.
     declared: Option<pb::Declared>,
@@ -225,7 +226,7 @@ async fn hello(
     executor.takes_siblings = hello.takes_siblings;
     (executor.knows_items, executor.has_fixed_name) = (hello.knows_items, hello.has_fixed_name);
     let answers = Answers { output: hello.sends_output, checks: hello.answers_checks };
-    Ok(Greeting { executor, held: hello.held, answers, declared, counts })
+    Ok(Greeting { executor, held: hello.held, mark: hello.mark, answers, declared, counts })
 }
 
 /// Remembers that an executor was turned away or cut off. It has an id if it was connected.
@@ -315,7 +316,7 @@ async fn serve(
     mut messages: Streaming<pb::ExecutorMessage>,
     outbox: Outbox,
 ) {
-    let Greeting { mut executor, held, answers, declared, counts } = greeting;
+    let Greeting { mut executor, held, mark, answers, declared, counts } = greeting;
     let id = executor.executor_id.clone();
     let name = ArcStr::from(executor.display_name.as_str());
     let pool = executor.pool.clone();
@@ -375,7 +376,7 @@ async fn serve(
             declared,
         };
         reign.shared.marks.renew(&reign.shared.replica, reign.shared.clock.now());
-        outbox.send_marked(pb::executor_reply::Message::Welcome(welcome), reign.shared.marks.newest());
+        outbox.send_marked(pb::executor_reply::Message::Welcome(welcome), reign.shared.marks.newest_or(mark));
         // Questions come after the welcome, which is the first message.
         reign.shared.questions.joined(&id, session, outbox.clone(), answers);
         let joined = Event::Joined { session, executor: Box::new(executor), outbox: outbox.clone() };

@@ -53,15 +53,18 @@ final class RunLog extends UnsynchronizedAppenderBase<ILoggingEvent>
 
   @Override
   protected void append(ILoggingEvent event) {
-    BelfryRun.current().ifPresent(run -> {
-      PrintWriter output = run.output();
-      var root = (Logger) LoggerFactory.getLogger(Logger.ROOT_LOGGER_NAME);
-      output.print(writtenBy(root, event).orElseGet(() -> isAsked ? plain(event) : ""));
-      output.flush();
-    });
+    BelfryRun.current()
+        .ifPresent(run -> {
+          PrintWriter output = run.output();
+          var root = (Logger) LoggerFactory.getLogger(Logger.ROOT_LOGGER_NAME);
+          output.print(writtenBy(root, event).orElseGet(() -> isAsked ? plain(event) : ""));
+          output.flush();
+        });
   }
 
-  /** Gives the text that the first of Logback's own appenders writes. Others may mask in any way. */
+  /**
+   * Gives the text that the first of Logback's own appenders writes. Others may mask in any way.
+   */
   static Optional<String> writtenBy(
       AppenderAttachable<ILoggingEvent> appenders, ILoggingEvent event) {
     for (Iterator<Appender<ILoggingEvent>> all = appenders.iteratorForAppenders();
@@ -70,13 +73,13 @@ final class RunLog extends UnsynchronizedAppenderBase<ILoggingEvent>
       if (!appender.getClass().getName().startsWith("ch.qos.logback.")) {
         continue;
       }
-      Optional<String> text = switch (appender) {
-        case AsyncAppender async -> writtenBy(async, event);
-        case OutputStreamAppender<ILoggingEvent> stream
-        when stream.isStarted() ->
-          Optional.of(new String(stream.getEncoder().encode(event), StandardCharsets.UTF_8));
-        default -> Optional.empty();
-      };
+      Optional<String> text =
+          switch (appender) {
+            case AsyncAppender async -> writtenBy(async, event);
+            case OutputStreamAppender<ILoggingEvent> stream when stream.isStarted() ->
+                Optional.of(new String(stream.getEncoder().encode(event), StandardCharsets.UTF_8));
+            default -> Optional.empty();
+          };
       if (text.isPresent()) {
         return appender.getFilterChainDecision(event) == FilterReply.DENY ? Optional.of("") : text;
       }
