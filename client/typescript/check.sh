@@ -22,6 +22,8 @@ if [ "$*" != test ] && [ "$*" != conformance ]; then
     cp -r hosts "$copy/recipes"
     cp "$root/tests/long/deploys/billing.mts" "$copy/recipes"
     "$root/tests/harness/releases/examples.sh" "$copy/tests/released" client/typescript/examples
+    # The changelog's step.
+    sed -i '/^const acceptLateSuccess/d; s/, acceptLateSuccess//' "$copy/tests/released/conformance.mts"
     cd "$copy"
     if ! cmp -s package-lock.json installed; then
         npm ci --silent --no-audit --no-fund --ignore-scripts

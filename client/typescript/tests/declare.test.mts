@@ -1,6 +1,5 @@
 // An executor that declares its schedules, through rollouts and roll-backs.
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 import { Client, Executor, type ExecutorOptions, FakeClient, InvalidArgument, reminder, schedule } from "belfry-sdk";

@@ -170,6 +170,7 @@ test("the wait for a blocked event loop does not count towards the attempt timeo
     const began = performance.now();
     await once(signal, "abort");
     allowedMs = performance.now() - began;
+    signal.throwIfAborted();
   });
   serve(t, executor);
   await client.ensure("patient", { handler: "patient", policies: { leaseDuration: "5s", attemptTimeout: "10s" } });
