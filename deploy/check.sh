@@ -161,7 +161,7 @@ for wrong in replicas=3 replicaCount=none holdFeatureLevel=yes persistence.size=
     config='[[webhooks.endpoints]]' config='[webhooks]' \
     executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}' \
     dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=false executor.namespaces='{shop,belfry}' \
-    security.insecure=true,security.keySecret=key; do
+    security.insecure=true,security.keySecret=key security.migrating=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done

@@ -5,8 +5,11 @@
 {{- $token := include "belfry.tokenSecret" . }}
 {{- $namespaces := include "belfry.jobNamespaces" . | fromJsonArray }}
 {{- with .Values.executor }}
+{{- if and (include "belfry.secure" $) $.Values.security.migrating (not .namespaces) }}
+{{- fail "security.migrating needs executor.namespaces, because a key moves Jobs out of the namespace of this release: see \"Add a key to a running installation\" in the manual" }}
+{{- end }}
 {{- if and (include "belfry.secure" $) (has $.Release.Namespace $namespaces) }}
-{{- fail (printf "executor.namespaces has %s, the namespace of this release, where a Job could read the cluster key: install Belfry into a namespace of its own" $.Release.Namespace) }}
+{{- fail (printf "the executors would make Jobs (executor.namespaces) in %s, the namespace of this release, where a Job could read the cluster key: install Belfry into a namespace of its own" $.Release.Namespace) }}
 {{- end }}
 {{- if and .signingKeys (has $.Release.Namespace $namespaces) }}
 {{- fail (printf "executor.signingKeys needs executor.namespaces without %s, the namespace of this release, where a Job could read the keys" $.Release.Namespace) }}

@@ -391,13 +391,12 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(
         return {member.get("feature_level", 0) for member in belfry("cluster", "members")["members"]}
 
     def try_the_upgrade() -> None:
-        command = ("upgrade", *RELEASE, "--reset-then-reuse-values", *WAIT, "--set")
-        if new:
-            said = refusal(*command, "image.tag=")
+        for values in ("--reuse-values", "--reset-then-reuse-values") if new else ():
+            said = refusal("upgrade", *RELEASE, values, "--set", "image.tag=")
             assert "security.migrating=true" in said
             assert "security.insecure=true" in said
             assert understood() == {level}
-        helm(*command, f"image.tag=,holdFeatureLevel=true{new}")
+        upgrade(f"image.tag=,holdFeatureLevel=true{new}")
         wait_for("new programs on all nodes", lambda: min(understood()) > level)
         ticks.check()
         assert belfry("cluster", "status")["feature_level"] == level
@@ -412,6 +411,5 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(
 
     try_the_upgrade()
     kubectl("-n", "belfry", "exec", "belfry-0", "--", "/belfry", "cluster", "raise-level")
-    upgrade("executor.slots=50")
     wait_for("the new level", lambda: belfry("cluster", "status")["feature_level"] > level)
     ticks.check()

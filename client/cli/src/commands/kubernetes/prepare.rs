@@ -11,7 +11,7 @@
 
 use belfry_core::FEATURE_LEVEL;
 use belfry_kube::metadata::{Metadata, Object};
-use belfry_sdk::{Client, pb};
+use belfry_sdk::{Client, ClientOptions, pb};
 use belfry_trust::ClusterKeys;
 use clap::Args;
 use serde::Deserialize;
@@ -64,7 +64,7 @@ pub(super) async fn run(context: &Context, namespace: &Namespace, args: &Prepare
     }
     if args.needs_tokens && set.as_ref().is_some_and(StatefulSet::runs_without_key) {
         let why = "the nodes have no cluster key, and this upgrade would lock their callers out. Either add a key with \
-                   security.migrating=true, hand out tokens, and unset that value, or set security.insecure=true, which lets \
+                   security.migrating=true, as in \"Add a key to a running installation\" in the manual, or set security.insecure=true, which lets \
                    everybody who reaches port 7400 run any pod";
         return Err(Failure::new(Exit::Failed, why));
     }
@@ -91,7 +91,7 @@ pub(super) async fn run(context: &Context, namespace: &Namespace, args: &Prepare
         warning(&format!("the members were not checked: {failure}"));
         Ok(())
     };
-    let (client, cluster) = match members(context, &pods).await {
+    let (client, cluster) = match members(context, &pods, set.runs_without_key()).await {
         Ok(found) => found,
         Err(failure) => return unchecked(failure),
     };
@@ -142,11 +142,20 @@ async fn provide_key(namespace: &Namespace, secret: &str, set: Option<&StatefulS
     Ok(())
 }
 
-async fn members(context: &Context, pods: &Pods<'_>) -> Result<(Client, pb::ListMembersResponse), Failure> {
+async fn members(
+    context: &Context,
+    pods: &Pods<'_>,
+    is_keyless: bool,
+) -> Result<(Client, pb::ListMembersResponse), Failure> {
     // The Service also leads to nodes that were just removed.
     let staying =
         (0..pods.replicas).map(|ordinal| format!("{}-{ordinal}.{}:{API_PORT}", pods.name, pods.service));
-    let client = context.client_of(staying)?;
+    // The release may bring a key that these nodes do not have yet.
+    let client = if is_keyless {
+        Client::connect(ClientOptions::new(staying))?
+    } else {
+        context.client_of(staying)?
+    };
     let members = client.list_members(pb::ListMembersRequest {}).await?;
     Ok((client, members))
 }
