@@ -29,7 +29,6 @@ async fn items_are_summed_up_listed_and_changed() {
     site.see("this is one item of its schedule").await;
     site.press("Change").await;
     site.write("each.items", "a, c").await;
-    site.press("Save").await;
     site.press("Save anyway").await;
     site.see_in(".settings", "2 items").await;
     site.has_no_complaints().await;
