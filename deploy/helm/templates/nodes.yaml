@@ -16,8 +16,12 @@ spec:
   # The first nodes wait for each other, so they start together. Updates still go one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 5
-  {{- with .Values.updateStrategy }}
-  updateStrategy: {{- toYaml . | nindent 4 }}
+  {{- /* Server-side apply removes only what the chart has set. Kubernetes' own partition would stay, and forbid OnDelete. */}}
+  {{- $strategy := deepCopy (.Values.updateStrategy | default dict) }}
+  {{- if eq (toString $strategy.type) "OnDelete" }}
+  updateStrategy: {type: OnDelete}
+  {{- else }}
+  updateStrategy: {{- toYaml (merge $strategy (dict "type" "RollingUpdate" "rollingUpdate" (dict "partition" 0))) | nindent 4 }}
   {{- end }}
   {{- with .Values.persistence.retentionPolicy }}
   {{- /* A restore scales to 0, and that must delete no volume. */}}

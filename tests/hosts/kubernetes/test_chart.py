@@ -261,6 +261,8 @@ def test_members_that_cannot_be_removed_keep_their_pods_and_forgotten_ones_are_f
     before = nodes()
     assert "would end the majority" in refusal("upgrade", *RELEASE, "--reuse-values", "--set", "podLabels.new=a")
     helm("upgrade", *RELEASE, "--reuse-values", "--set", "podLabels.new=a,updateStrategy.type=OnDelete")
+    too_early = refusal("upgrade", *RELEASE, "--reuse-values", "--set", "updateStrategy.type=RollingUpdate")
+    assert "would end the majority" in too_early
     assert nodes() == before
     kubectl("-n", "belfry", "delete", "pod", "belfry-0")
     wait_for_members(belfry, 3)

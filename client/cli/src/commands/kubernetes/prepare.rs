@@ -95,13 +95,12 @@ pub(super) async fn run(context: &Context, namespace: &Namespace, args: &Prepare
         Ok(found) => found,
         Err(failure) => return unchecked(failure),
     };
-    let rolls = args
-        .rollout
-        .as_ref()
-        .is_some_and(|digest| set.metadata.annotations.get(ROLLOUT) != Some(digest.as_str()));
-    let obstacle = level_obstacle(cluster.feature_level)
-        .or_else(|| pods.rollout_obstacle(&cluster.members).filter(|_| rolls));
-    if let Some(why) = obstacle {
+    if let Some(why) = level_obstacle(cluster.feature_level) {
+        return Err(Failure::new(Exit::Failed, why));
+    }
+    if args.rollout.as_ref().is_some_and(|digest| set.would_roll(digest))
+        && let Some(why) = pods.rollout_obstacle(&cluster.members)
+    {
         return Err(Failure::new(Exit::Failed, why));
     }
     // `kubectl scale` may have left members behind.
@@ -179,6 +178,12 @@ struct StatefulSet {
 }
 
 impl StatefulSet {
+    /// With OnDelete, the pods may be older than the digest.
+    fn would_roll(&self, digest: &str) -> bool {
+        self.metadata.annotations.get(ROLLOUT) != Some(digest)
+            || self.spec["updateStrategy"]["type"] == "OnDelete"
+    }
+
     fn runs_without_key(&self) -> bool {
         let volumes = self.spec["template"]["spec"]["volumes"].as_array();
         self.spec["replicas"] != 0 && !volumes.into_iter().flatten().any(|volume| volume["name"] == "key")
