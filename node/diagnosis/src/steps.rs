@@ -436,7 +436,7 @@ pub(crate) fn repair_restored_after(selection: &str, seen_at: UnixMillis) -> Ste
 /// Records periods that a restore left possibly done as done.
 pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     advice(
-        "Record the work that was done",
+        "Record the work that your own systems show as done. An earlier run may have waited or failed",
         format!("belfry repair {selection} --restored --done --from TIME --to TIME --reason …"),
     )
 }

@@ -170,7 +170,10 @@ impl Api {
             service.sets.iter().filter_map(|(digest, set)| Some((*digest, set.executors.first()?.since)));
         let (connected, now) = (oldest.collect(), Instant::now());
         let step = service.presence.decide(owner.as_ref(), &connected, now);
-        if let (Some(Move::Release), Some(owner)) = (step, &owner) {
+        // Until a restore is resumed, the executors' tokens change nothing.
+        if let (Some(Move::Release), Some(owner)) = (step, &owner)
+            && !self.0.replica.read(|state| state.recovery().is_paused)
+        {
             self.set_standing(owner, Standing { is_held: false, ..owner.standing.clone() }).await;
         }
         let roles = service.roles(owner.as_ref(), &connected, step, now);
