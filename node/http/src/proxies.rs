@@ -41,11 +41,13 @@ impl Proxies {
     pub(crate) fn of(&self, url: &Url) -> Option<&str> {
         let (host, port) = (url.host_str()?, url.port_or_known_default());
         let address = address(host);
-        let is_direct = host == "localhost"
+        if host == "localhost"
             || address.is_some_and(|address| address.is_loopback())
-            || self.direct.iter().any(|entry| entry.covers(host, address, port));
-        let proxy = if url.scheme() == "https" { &self.https } else { &self.http };
-        proxy.as_deref().filter(|_| !is_direct)
+            || self.direct.iter().any(|entry| entry.covers(host, address, port))
+        {
+            return None;
+        }
+        if url.scheme() == "https" { self.https.as_deref() } else { self.http.as_deref() }
     }
 }
 

@@ -169,7 +169,7 @@ impl Drop for UnknownIfDropped<'_> {
 
 /// Announces when the receiver is to stop, and completes when the attempt can wait no longer.
 ///
-/// The runtime discards a success after the attempt timeout. So an attempt that times out at 10:00:00 cancels at 9:59:50,
+/// The attempt timeout ends the wait. So an attempt that times out at 10:00:00 cancels at 9:59:50,
 /// and work that ends at 9:59:55 still succeeds. A shutdown cancels nothing: the next executor follows the work.
 async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<Option<StopDecision>>) {
     let time_left = run.time_left().saturating_sub(BODY_MARGIN);

@@ -125,7 +125,7 @@ impl Caller {
         self.stream()?.poll_peek(cx, into)
     }
 
-    /// The address of the other side, if the connection still has one.
+    /// The socket, if the connection still has one.
     pub(super) fn socket(&self) -> Option<&TcpStream> {
         self.stream.as_ref()
     }
