@@ -77,7 +77,8 @@ const authorOf = ({ person, caller, actor, address }) => person || actor || call
 async function goBack(schedule, undone) {
   const { name, etag, timing } = schedule;
   const former = /** @type {Schedule} */ (undone.former);
-  const changes = difference(SCHEDULE, schedule, former);
+  // Two generations that look alike differ in a masked secret.
+  const changes = difference(SCHEDULE, schedule, former) || schedule.generation !== former.generation;
   const fires = isSame(timing, former.timing) ? undefined : await preview(name, former.timing).catch(() => undefined);
   ask({
     title: `Revert ${short(name)}`,

@@ -1,7 +1,7 @@
 //! The declared fields of a document, and the differences between two documents.
 
 use belfry_schedule::names::{last, namespace_of};
-use belfry_schedule::{Limits, Reader, Violations};
+use belfry_schedule::{HIDDEN, Limits, Reader, Violations, secrets};
 use belfry_sdk::pb;
 use belfry_timing::HashSeed;
 use serde::Serialize;
@@ -36,6 +36,20 @@ pub fn changes(before: Option<&Document>, after: &Document) -> Vec<Change> {
     {
         let [before, after] = [before, after].map(|channel| channel.secret_version.into());
         changes.push(Change { field: "secret_version".to_owned(), before, after });
+    }
+    // Only a masked value can have raised the generation, because labels and the description keep it.
+    if let (Some(Document::Schedule(before)), Document::Schedule(after)) = (before, after)
+        && changes
+            .iter()
+            .all(|change| ["labels", "description"].iter().any(|it| change.field.starts_with(it)))
+        && before.generation < after.generation
+        && after.target.as_ref().is_some_and(secrets::has_masks)
+    {
+        changes.push(Change {
+            field: "target".to_owned(),
+            before: HIDDEN.into(),
+            after: "another secret".into(),
+        });
     }
     changes
 }

@@ -79,7 +79,7 @@ impl HttpHandler {
 
     async fn try_run(&self, run: &RunContext) -> Result<Outcome, HttpError> {
         let client = self.client()?;
-        let call = Call::read(run, self.secrets.as_ref())?;
+        let call = Call::read(client, run, self.secrets.as_ref())?;
         let only_reads = [Method::GET, Method::HEAD].contains(&call.method);
         let dial = Dial::new(run, &call.url);
         let request = client.request(call.method, call.url).headers(call.headers).body(call.body);
@@ -185,8 +185,8 @@ fn client_settings(variable: impl Fn(&str) -> Option<String>) -> ClientBuilder {
 pub(crate) enum HttpError {
     #[error("the payload is not an HTTP request: {0}")]
     Payload(#[from] prost::DecodeError),
-    #[error("{url:?} is not an http or https URL: {cause}")]
-    Url { url: String, cause: String },
+    #[error("the address is not an http or https URL: {cause}")]
+    Url { cause: String },
     #[error("{method:?} is not an HTTP method")]
     Method { method: String },
     #[error(
@@ -235,8 +235,9 @@ struct Call {
 }
 
 impl Call {
-    fn read(run: &RunContext, secrets: Option<&Secrets>) -> Result<Self, HttpError> {
+    fn read(client: &Client, run: &RunContext, secrets: Option<&Secrets>) -> Result<Self, HttpError> {
         let mut target = pb::HttpTarget::decode(run.payload.clone())?;
+        secrets::hide_credentials(client, &target.url, &target.headers, run);
         let wanted = std::mem::take(&mut target.secret_headers);
         target.headers.extend(secrets::values(secrets, wanted, run)?);
         let method = if target.method.is_empty() { "POST" } else { target.method.as_str() };
@@ -263,7 +264,7 @@ fn read_method(text: &str) -> Result<Method, HttpError> {
 }
 
 pub(crate) fn read_url(text: &str) -> Result<Url, HttpError> {
-    let bad = |cause: String| HttpError::Url { url: text.to_owned(), cause };
+    let bad = |cause: String| HttpError::Url { cause };
     let url = Url::parse(text).map_err(|error| bad(error.to_string()))?;
     match url.scheme() {
         "http" | "https" => Ok(url),

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use belfry_sdk::executor::RunContext;
+use reqwest::Client;
+use reqwest::header::AUTHORIZATION;
 
 /// Limit on the size of a secret: Linux takes no variable above 128 KiB.
 const BYTES_MAX: u64 = 127 * 1024;
@@ -97,6 +99,22 @@ pub(crate) fn values(
     }
     run.output.hide(hidden.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     Ok(values)
+}
+
+/// Hides the credentials of a request in the texts of its run. A redirect or an error page often quotes them.
+pub(crate) fn hide_credentials(
+    client: &Client,
+    url: &str,
+    headers: &BTreeMap<String, String>,
+    run: &RunContext,
+) {
+    let mut credentials = belfry_schedule::secrets::credentials(url, headers);
+    // The client turns the user and password of a URL into a header.
+    if let Ok(request) = client.get(url).build() {
+        let made = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+        credentials.extend(made.map(|value| ("user".to_owned(), value.to_owned())));
+    }
+    run.output.hide(credentials.iter().map(|(name, value)| (name.as_str(), value.as_str())));
 }
 
 #[cfg(test)]

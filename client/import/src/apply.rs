@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use belfry_apply::{in_calls, write};
-use belfry_schedule::{ORIGIN_LABEL, after, names, text};
+use belfry_schedule::{ORIGIN_LABEL, Violations, after, names, secrets, text};
 use belfry_sdk::{Client, ClientError, pb};
 use prost::Message as _;
 use serde::Serialize;
@@ -168,11 +168,19 @@ enum State {
 
 /// Compares an existing schedule with the present definition of its source.
 fn state(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> State {
+    // Only the fingerprint tells whether the source still has the masked credentials.
+    let (mut existing, mut is_masked) = (existing.clone(), false);
+    if let Some(target) = existing.target.as_mut().filter(|target| secrets::has_masks(target)) {
+        secrets::keep(target, planned.target.as_ref(), &mut Violations::default());
+        is_masked = existing.labels.contains_key(FINGERPRINT_LABEL);
+    }
+    let existing = &existing;
     let has_mailto = planned.labels.get(mailto::LABEL) == existing.labels.get(mailto::LABEL);
     // The fingerprint has no place, so another place may be a user's choice.
     let has_place =
         !is_in_another_pool(planned, existing) && !lacks_executor_labels(planned, existing, origin);
     match has_mailto && has_place && declared(planned, origin) == declared(existing, origin) {
+        true if is_masked && !is_untouched(existing, origin) => State::SourceChanged,
         true => State::Same,
         false if has_place && is_untouched(existing, origin) => State::SourceChanged,
         false if !existing.labels.contains_key(ORIGIN_LABEL) => State::Foreign,

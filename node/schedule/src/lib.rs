@@ -33,6 +33,7 @@ pub mod params;
 mod policies;
 mod reader;
 mod resources;
+pub mod secrets;
 pub mod selector;
 pub mod settings;
 mod signed;
@@ -54,7 +55,7 @@ pub use resources::{
     read_pool,
 };
 pub use signed::{SIGNED_FOLLOW, SIGNED_HTTP, SignedTarget, SignedTargetError};
-pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain_secrets, requested_host};
+pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, requested_host};
 pub use time::{duration, instant, span, timestamp};
 pub use timing::{allows_never, by_hand, is_by_hand, is_one_off, may_never_fire, moves};
 pub use violations::{INVALID_CRON, INVALID_FIELD, PAYLOAD_TOO_LARGE, Violation, Violations};

@@ -43,6 +43,14 @@ fn invalid(field: &str, description: impl ToString) -> SignedTargetError {
     SignedTargetError { field: field.to_owned(), description: description.to_string() }
 }
 
+/// The fields of a payload, unchecked.
+pub(crate) fn fields(payload: &[u8]) -> Result<Map<String, Value>, SignedTargetError> {
+    let refused =
+        |error: &dyn std::fmt::Display| invalid("payload", format!("is not a JSON object: {error}"));
+    let payload = belfry_text::Text::decode(payload).whole().map_err(|error| refused(&error))?;
+    serde_json::from_str(&payload).map_err(|error| refused(&error))
+}
+
 impl SignedTarget {
     /// The signed request of a target, or `None` for a target of another kind.
     pub fn of(target: &pb::target::Target) -> Option<Result<Self, SignedTargetError>> {
@@ -52,12 +60,8 @@ impl SignedTarget {
 
     /// Reads and checks a payload.
     pub fn read(payload: &[u8]) -> Result<Self, SignedTargetError> {
-        let refused =
-            |error: &dyn std::fmt::Display| invalid("payload", format!("is not a JSON object: {error}"));
-        let payload = belfry_text::Text::decode(payload).whole().map_err(|error| refused(&error))?;
-        let fields: Map<String, Value> = serde_json::from_str(&payload).map_err(|error| refused(&error))?;
         let mut target = Self::default();
-        for (name, value) in fields {
+        for (name, value) in fields(payload)? {
             let no_text = |_| invalid(&name, "must be a string");
             let no_map = |_| invalid(&name, "must be an object of strings");
             match name.as_str() {
@@ -167,12 +171,11 @@ mod tests {
     }
 
     #[test]
-    fn it_is_described_and_warned_of_like_a_plain_request() {
+    fn it_is_described_like_a_plain_request() {
         let more = r#""headers": {"Authorization": "x"}, "secret_headers": {"X-Gate": "gate"}, "body": "ü""#;
         let signed = SignedTarget::read(payload(more).as_bytes()).unwrap();
         let stored = pb::target::Target::Handler(signed.to_handler());
         assert_eq!(SignedTarget::of(&stored).unwrap().unwrap(), signed);
-        assert_eq!(crate::plain_secrets(&stored).len(), 1);
         let target = pb::Target { target: Some(stored) };
         assert_eq!(crate::words::target::short(Some(&target)), "signed http https://shop.example/jobs");
         assert_eq!(

@@ -56,16 +56,24 @@ impl Reader<'_> {
             TargetKind::Command(command) => check_command(command, found),
             TargetKind::Http(http) => check_http("schedule.target.http.", http, found),
             TargetKind::Container(container) => check_container(container, found),
-            TargetKind::Handler(handler) => self.check_handler(&handler.handler, found),
+            TargetKind::Handler(handler) => self.check_handler(handler, found),
         }
         given
     }
 
-    fn check_handler(&self, handler: &str, found: &mut Violations) {
+    fn check_handler(
+        &self,
+        pb::HandlerTarget { handler, payload }: &pb::HandlerTarget,
+        found: &mut Violations,
+    ) {
         const FIELD: &str = "schedule.target.handler.handler";
         found.take(FIELD, names::check_segment("handler", handler, self.limits.name_bytes_max));
         if handler == COMMAND || handler == HTTP {
             found.add(FIELD, format_args!("`{handler}` is a stock handler: use schedule.target.{handler}"));
+        }
+        // The credentials in any other text could not be masked.
+        if handler == crate::SIGNED_HTTP {
+            found.take("schedule.target.handler.payload", crate::signed::fields(payload));
         }
     }
 }
@@ -90,35 +98,6 @@ pub fn requested_host(handler: &str, payload: &[u8]) -> Option<String> {
         _other => return None,
     };
     url.parse::<http::Uri>().ok()?.host().map(str::to_ascii_lowercase)
-}
-
-/// Parts of names that tell a secret.
-const TELLING: [&str; 6] = ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "API_KEY", "PRIVATE_KEY"];
-
-/// A warning for each variable and header that seems to have a secret in plain.
-pub fn plain_secrets(target: &TargetKind) -> Vec<String> {
-    if let Some(Ok(signed)) = SignedTarget::of(target) {
-        return plain_secrets(&TargetKind::Http(signed.to_plain()));
-    }
-    let is_telling = |name: &str| {
-        let name = name.to_ascii_uppercase().replace('-', "_");
-        let is_place = ["_FILE", "_PATH", "_URL"].iter().any(|end| name.ends_with(end));
-        !is_place && (name == "AUTHORIZATION" || TELLING.iter().any(|part| name.contains(part)))
-    };
-    let (given, what, flag) = match target {
-        TargetKind::Command(command) => (&command.environment, "variable", "--secret"),
-        TargetKind::Http(http) => (&http.headers, "header", "--secret-header"),
-        TargetKind::Container(_) | TargetKind::Handler(_) => return Vec::new(),
-    };
-    let plain = given.iter().filter(|(name, value)| !value.is_empty() && is_telling(name));
-    plain
-        .map(|(name, _)| {
-            format!(
-                "the {what} {name} seems to contain a secret, which anyone who can view the schedule can read: \
-                 {flag} {name}=NAME takes it from the executor's host"
-            )
-        })
-        .collect()
 }
 
 /// Checks the names of secrets, and that none of their variables or headers has a value beside it.
@@ -165,6 +144,10 @@ fn check_container(container: &pb::ContainerTarget, found: &mut Violations) {
         if !command.working_directory.is_empty() && !command.working_directory.starts_with('/') {
             let why = "must be an absolute path in the container, as in /data";
             found.add("schedule.target.container.command.working_directory", why);
+        }
+        for (name, _) in command.environment.iter().filter(|(_, value)| value.contains(['\n', '\r'])) {
+            let why = "has a line break, which cannot be passed to a container: encode the value";
+            found.add(format_args!("schedule.target.container.command.environment[{name:.80}]"), why);
         }
         check_words("schedule.target.container.command", command, found);
     }

@@ -33,6 +33,7 @@ CHAINS = [(f"extract-{number}", f"load-{number}", f"publish-{number}") for numbe
 STEADY = [*PLAIN, *(f"post@{item}" for item in ITEMS), *(name for chain in CHAINS for name in chain)]
 # Seconds of plain load between two rounds of changes.
 CALM_FOR = 10
+TOKEN = "hunter2"
 
 
 @contextmanager
@@ -79,6 +80,7 @@ class Load:
         cluster.run(f"channel set team --webhook http://{hook}/")
         self.executors = {node: self.start_executor(node) for node in cluster.nodes}
         self.witness.create("post", f"--every 1s {EACH} --each {','.join(ITEMS)}")
+        cluster.run(f"schedule create ping --cron @yearly --url http://{hook}/?{TOKEN}")
         for name in PLAIN:
             self.witness.create(name, "--every 1s")
         for extract, load, publish in CHAINS:
@@ -173,6 +175,7 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
             cluster.program = new
             level, new_level = levels(cluster)
             assert level == old_level < new_level
+            assert TOKEN in cluster.run("export"), "a leader of the release would store a mask"
             load.check(f"round {number}: edits, a repair, a snapshot and a killed leader, with level {new_level} held")
             if time.monotonic() >= ends_at:
                 break
@@ -201,6 +204,7 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         cluster.run("cluster raise-level")
         # The status is that of the asked node, which may still be catching up.
         until("the new level", lambda: levels(cluster) == (new_level, 0))
+        assert TOKEN not in cluster.run("export")
         load.change()
         load.check(f"the executors of the release work at level {new_level}")
         # The changelog's step. These jobs read their windows.

@@ -55,6 +55,7 @@ impl<'a> Requests<'a> {
     /// Reads the target with its keys and secrets.
     pub(super) fn new(handler: &'a SignedHandler, run: &'a RunContext) -> Result<Self, HttpError> {
         let target = SignedTarget::read(&run.payload)?;
+        secrets::hide_credentials(handler.http.client()?, &target.url, &target.headers, run);
         let url = read_url(&target.url)?;
         let key_folder = handler.key_folder.as_path();
         let keys = Keys::read(key_folder, run.run.namespace(), &target.key)?;

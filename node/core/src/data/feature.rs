@@ -207,4 +207,6 @@ features! {
     // The levels above this line are released and frozen. A new rule needs the next level.
     /// A period has one key and one state, whatever its schedule owes. A schedule's first period is whole.
     Periods = 11,
+    /// Answers mask the credentials of requests. Every leader keeps them when a mask is written back.
+    HiddenCredentials = 11,
 }

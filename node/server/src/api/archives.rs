@@ -307,7 +307,7 @@ impl Reader {
             Item::Change(change) => {
                 record.set_kind(Kind::Change);
                 record.schedules = with_declared(schedules_of(change));
-                record.change = Some(audit::encode(sequence, change, true, usize::MAX));
+                record.change = Some(audit::encode(state, sequence, change, true, usize::MAX));
             }
             Item::Gap(gap) => {
                 record.set_kind(Kind::Gap);

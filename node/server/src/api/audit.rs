@@ -22,11 +22,11 @@ use belfry_schedule::Violations;
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
+use super::credentials::{declaration, hides_credentials};
 use super::encode::timestamp;
 use super::pages::{self, PAGE_BYTES_MAX, Place};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
-use crate::codec::definition::declared;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
@@ -346,7 +346,7 @@ fn read_page(
             return (page, Some(sequence + 1));
         }
         if selection.has(change) {
-            let change = encode(sequence, change, selection.request.with_former, WORK_LISTED_MAX);
+            let change = encode(state, sequence, change, selection.request.with_former, WORK_LISTED_MAX);
             bytes += change.encoded_len();
             page.push(change);
         }
@@ -354,13 +354,19 @@ fn read_page(
     (page, None)
 }
 
-pub(super) fn encode(id: u64, change: &Change, with_former: bool, work_max: usize) -> pb::Change {
+pub(super) fn encode(
+    state: &State,
+    id: u64,
+    change: &Change,
+    with_former: bool,
+    work_max: usize,
+) -> pb::Change {
     let Change { at, request, note, former, .. } = change;
     let former = if with_former { former.as_ref() } else { None };
     let former = former.map(|former| pb::Schedule {
         name: note.resource.to_string(),
         generation: former.generation.0,
-        ..declared(&former.definition)
+        ..declaration(&former.definition, hides_credentials(state))
     });
     let [rights_before, rights_after] = rights(change);
     let mut message = pb::Change {

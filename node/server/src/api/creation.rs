@@ -475,6 +475,7 @@ impl Api {
         found: &mut Violations,
     ) -> (pb::Schedule, Option<Pause>) {
         let pause = given.pause.take();
+        self.unmask(key, given.generation, &mut given, found);
         let schedule = past.read(self.reader(key, &pb::Schedule::default()), given, found);
         (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, found)))
     }

@@ -9,9 +9,11 @@ use belfry_core::schedule::{HoldKind, Pause};
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::edits::{contradiction, ended_upstream};
 use belfry_proto::v1 as pb;
+use belfry_schedule::secrets;
 use belfry_timing::{Budget, Occurrences};
 use prost::Message as _;
 
+use super::credentials::{declaration, hides_credentials};
 use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
 use crate::freeze::{self, Freeze};
@@ -51,6 +53,8 @@ pub(super) struct ScheduleView {
     pub(super) link_warning: Option<String>,
     /// The runs that its own `max_runs` and that of the head of its chain still allow.
     pub(super) runs_left: Option<usize>,
+    /// See [`hides_credentials`].
+    pub(super) hides_credentials: bool,
 }
 
 impl ScheduleView {
@@ -83,6 +87,7 @@ impl ScheduleView {
             link_warning: contradiction(state, &schedule.key, &schedule.definition)
                 .or_else(|| ended_upstream(state, &schedule)),
             runs_left: schedule.runs_left().into_iter().chain(state.timed_by(&schedule).runs_left()).min(),
+            hides_credentials: hides_credentials(state),
             schedule,
             timing,
             due,
@@ -224,7 +229,7 @@ fn no_job(target: &pb::target::Target) -> Option<String> {
 }
 
 pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedule {
-    let mut encoded = definition::declared(&view.schedule.definition);
+    let mut encoded = declaration(&view.schedule.definition, view.hides_credentials);
     let warnings = encoded.target.as_ref().map(target_warnings).unwrap_or_default();
     fill_in(&mut encoded, view, warnings, now, next_times);
     encoded
@@ -233,7 +238,7 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
 /// Encodes a sequence of schedules. A definition that neighbours share is examined once.
 #[derive(Default)]
 pub(super) struct ScheduleEncoder {
-    /// The last definition that needed no words, and the warnings about its target.
+    /// The last definition that can be sent as it is stored, and the warnings about its target.
     last: Option<(Arc<Definition>, Vec<String>)>,
 }
 
@@ -241,7 +246,9 @@ impl ScheduleEncoder {
     /// An encoding of [`schedule`]: the declaration as it is stored, and then the other fields. Protobuf allows any order.
     pub(super) fn encode(&mut self, view: &ScheduleView, now: UnixMillis, next_times: usize) -> Vec<u8> {
         let definition = &view.schedule.definition;
-        let warnings = self.warnings_of(definition);
+        let Some(warnings) = self.warnings_of(definition) else {
+            return schedule(view, now, next_times).encode_to_vec();
+        };
         let mut rest = pb::Schedule::default();
         fill_in(&mut rest, view, warnings, now, next_times);
         let mut bytes = Vec::with_capacity(definition.declaration.bytes.len() + FILLED_IN_BYTES);
@@ -250,22 +257,26 @@ impl ScheduleEncoder {
         bytes
     }
 
-    /// The warnings about the target of a definition.
-    fn warnings_of(&mut self, definition: &Arc<Definition>) -> Vec<String> {
+    /// The warnings about the target of a definition. `None` if it has credentials.
+    fn warnings_of(&mut self, definition: &Arc<Definition>) -> Option<Vec<String>> {
         if let Some((last, warnings)) = &self.last
             && Arc::ptr_eq(last, definition)
         {
-            return warnings.clone();
+            return Some(warnings.clone());
         }
-        let warnings = target_warnings(&definition::declared_target(definition));
+        let target = definition::declared_target(definition);
+        if secrets::hidden(&target).is_some() {
+            return None;
+        }
+        let warnings = target_warnings(&target);
         self.last = Some((definition.clone(), warnings.clone()));
-        warnings
+        Some(warnings)
     }
 }
 
 fn target_warnings(target: &pb::Target) -> Vec<String> {
     let Some(target) = &target.target else { return Vec::new() };
-    let mut warnings = belfry_schedule::plain_secrets(target);
+    let mut warnings = secrets::warnings(target);
     warnings.extend(no_job(target));
     if let Some(Err(error)) = belfry_schedule::SignedTarget::of(target) {
         warnings.push(error.to_string());
@@ -360,6 +371,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         failing,
         link_warning: _,
         runs_left,
+        hides_credentials: _,
     } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
@@ -600,7 +612,7 @@ mod tests {
         let (one, other) = (sample().definition, testing::definition(vec![testing::at(2)]));
         let warnings = vec!["a secret in plain text".to_owned()];
         let mut encoder = ScheduleEncoder { last: Some((one.clone(), warnings.clone())) };
-        assert_eq!(encoder.warnings_of(&one), warnings);
+        assert_eq!(encoder.warnings_of(&one), Some(warnings));
         assert_eq!(encoder.warnings_of(&other), ScheduleEncoder::default().warnings_of(&other));
     }
 

@@ -24,6 +24,7 @@ mod cluster;
 mod consequences;
 mod coverage;
 mod creation;
+mod credentials;
 mod delegate;
 mod deletions;
 mod downstream;

@@ -311,6 +311,9 @@ impl Api {
             self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
             self.0.replica.read(|state| state.items_to_add(key, &definition))?;
             let mut changed = current.schedule;
+            if !changed.definition.runs_like(&definition) {
+                changed.generation = changed.generation.next();
+            }
             changed.definition = definition;
             if let Action::UpdateSchedule { retime: Retime::From(next), .. } = action {
                 self.check_not_fired(key, next, now)?;
@@ -513,7 +516,8 @@ impl Api {
     fn merge(&self, update: &Update, current: &Definition) -> Result<Arc<Definition>, ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = self.with_caller_owner(update, update.mask.merged(&stored, &update.given));
-        let merged = protect(update.permit.level(), "Schedule", &stored, merged, &update.paths)?;
+        let mut merged = protect(update.permit.level(), "Schedule", &stored, merged, &update.paths)?;
+        self.unmask(&update.key, update.given.generation, &mut merged, &mut found);
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
         if current.target.handler == CRON_JOB && !update.from_cron_job {

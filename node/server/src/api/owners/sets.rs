@@ -124,7 +124,7 @@ impl Api {
         &self,
         key: &ScheduleKey,
         known: &pb::Schedule,
-        given: pb::Schedule,
+        mut given: pb::Schedule,
         found: &mut Violations,
     ) -> pb::Schedule {
         if given.completion_action() == pb::CompletionAction::Delete {
@@ -133,6 +133,7 @@ impl Api {
                 "must be KEEP: the next version would create and run it again",
             );
         }
+        self.unmask(key, 0, &mut given, found);
         let stored = pb::Schedule { each: Some(Box::default()), ..known.clone() };
         Reader { now: None, ..self.reader(key, &stored) }.schedule(given, found)
     }

@@ -1,0 +1,127 @@
+"""The credentials of a request reach its receiver, and no reader of the schedule (HIDDEN-1, HIDDEN-2)."""
+
+import json
+import ssl
+import threading
+import urllib.request
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from harness.python.cluster import Cluster
+from harness.python.shop import Clusters
+
+SECRET = "correct-horse"
+DOCUMENT = """\
+name: ping
+timing: {include: [{cron: {expression: '@yearly'}}]}
+target: {http: {url: 'http://%s/ping?token=%s', headers: {Authorization: 'Bearer %s', Accept: text/csv}}}
+"""
+
+
+class Receiver(ThreadingHTTPServer):
+    heard: list[tuple[str, str]]
+
+    @property
+    def host(self) -> str:
+        return f"127.0.0.1:{self.server_port}"
+
+
+@pytest.fixture
+def receiver() -> Iterator[Receiver]:
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            server.heard.append((self.path, self.headers["Authorization"]))
+            self.send_response(200)
+            self.end_headers()
+            token = self.path.partition("=")[2]
+            self.wfile.write(f"{self.path} with {token} is done for {self.headers['Authorization'].split()[1]}".encode())
+
+    with Receiver(("127.0.0.1", 0), Handler) as server:
+        server.heard = []
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture
+def cluster(clusters: Clusters, receiver: Receiver) -> Cluster:
+    cluster = clusters.new(1)
+    cluster.found()
+    cluster.add_account("viewer", "--view default")
+    cluster.add_account("editor", "--edit default")
+    cluster.executor()
+    (cluster.folder / "ping.yaml").write_text(DOCUMENT % (receiver.host, SECRET, SECRET))
+    assert SECRET not in cluster.run("apply -f ping.yaml", account="editor")
+    return cluster
+
+
+def test_no_reader_sees_them(cluster: Cluster, receiver: Receiver) -> None:
+    signed = f"--url http://ann:{SECRET}@{receiver.host}/ --header X-Api-Key:{SECRET} --sign jobs"
+    assert SECRET not in cluster.run(f"schedule create signed --cron @yearly {signed} -o json")
+    cluster.run("schedule set ping --priority 7")
+    cluster.run("schedule trigger ping --wait")
+    (run,) = cluster.rows("ping")
+    output = f"run get {run['name']}"
+    lines = ["schedule list", "schedule list -o wide", "export", "audit -N default", "run list", "report", output]
+    lines += [f"{verb} {name}" for verb in ("schedule get", "schedule history", "why") for name in ("ping", "signed")]
+    lines += [f"{line} -o json" for line in lines if "-o" not in line and line != "export"]
+    shown = {line: cluster.run(line, account="viewer") for line in lines}
+    trust = ssl.create_default_context(cadata=cluster.run("key ca cluster.key"))
+    trust.check_hostname = False
+    for path in ("schedules", "schedules/ping", "schedules:batchGet?names=namespaces/default/schedules/ping"):
+        url = f"https://{cluster.nodes[0].web}/v1/namespaces/default/{path}"
+        request = urllib.request.Request(url, headers={"Authorization": f"Bearer {cluster.tokens['viewer']}"})
+        shown[path] = urllib.request.urlopen(request, context=trust).read().decode()
+    assert [line for line, text in shown.items() if SECRET in text] == []
+    assert all(text in shown["export"] for text in ("/ping?***", "text/csv"))
+    assert "/ping?[secret query] with [secret query] is done for [secret Authorization]" in shown[output]
+
+
+def test_a_mask_keeps_them_for_the_same_server(cluster: Cluster, receiver: Receiver) -> None:
+    def sent() -> tuple[str, str]:
+        cluster.run("schedule trigger ping --wait")
+        return receiver.heard.pop()
+
+    def refusal(line: str) -> str:
+        done = cluster.call(line, account="editor")
+        assert done.returncode != 0, done
+        return done.stderr
+
+    (cluster.folder / "export.yaml").write_text(cluster.run("export", account="editor"))
+    for file in ("export.yaml", "ping.yaml"):
+        assert cluster.call(f"diff -f {file}", account="editor").returncode == 0
+        cluster.run(f"apply -f {file}", account="editor")
+    assert cluster.ask("schedule get ping")["generation"] == 1
+    cluster.run("schedule set ping --body new", account="editor")
+    assert sent() == (f"/ping?token={SECRET}", f"Bearer {SECRET}")
+    assert "another server" in refusal("schedule set ping --url http://127.0.0.1:1/")
+
+    cluster.run("apply -f ping.yaml", account="editor")
+    (cluster.folder / "ping.yaml").write_text(DOCUMENT % (receiver.host, SECRET, "rotated"))
+    assert "another secret" in cluster.call("diff -f ping.yaml", account="editor").stdout
+    assert "unchanged" not in cluster.run("apply -f ping.yaml", account="editor")
+    assert sent() == (f"/ping?token={SECRET}", "Bearer rotated")
+
+    cluster.run("schedule set ping --as-of 1", account="editor")
+    assert sent() == (f"/ping?token={SECRET}", f"Bearer {SECRET}")
+
+    cluster.run("schedule delete ping --yes")
+    assert "no stored one" in refusal("apply -f export.yaml")
+    cluster.run("schedule set ping --as-of 4", account="editor")
+    assert sent() == (f"/ping?token={SECRET}", "Bearer rotated")
+
+
+def test_an_import_knows_its_schedule_and_a_new_secret(cluster: Cluster, receiver: Receiver) -> None:
+    def imported(secret: str, flags: str = "") -> tuple[str, str]:
+        request = {"method": "POST", "url": f"http://ann:pw@{receiver.host}/?token={secret}", "expectCode": "200"}
+        job = {"name": "old", "schedule": "@yearly", "timezone": "UTC", "executor": "http", "executor_config": request}
+        (cluster.folder / "jobs.json").write_text(json.dumps([job]))
+        cluster.run(f"import dkron jobs.json --apply --accept-changes {flags}")
+        cluster.run("schedule trigger old --wait")
+        return receiver.heard.pop()
+
+    assert imported(SECRET) == imported(SECRET) == (f"/?token={SECRET}", "Basic YW5uOnB3")
+    assert imported("rotated", "--update")[0] == "/?token=rotated"
+    assert "YW5uOnB3" not in cluster.run(f"run get {cluster.rows('old')[0]['name']}")
