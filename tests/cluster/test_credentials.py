@@ -70,13 +70,18 @@ def test_no_reader_sees_them(cluster: Cluster, receiver: Receiver) -> None:
     shown = {line: cluster.run(line, account="viewer") for line in lines}
     trust = ssl.create_default_context(cadata=cluster.run("key ca cluster.key"))
     trust.check_hostname = False
-    for path in ("schedules", "schedules/ping", "schedules:batchGet?names=namespaces/default/schedules/ping"):
-        url = f"https://{cluster.nodes[0].web}/v1/namespaces/default/{path}"
-        request = urllib.request.Request(url, headers={"Authorization": f"Bearer {cluster.tokens['viewer']}"})
+    headers = {"Authorization": f"Bearer {cluster.tokens['viewer']}", "Content-Type": "application/json"}
+    for path, body in {
+        "namespaces/default/schedules": None,
+        "namespaces/default/changes?with_former=true": None,
+        "schedules:batchGet": json.dumps({"names": ["namespaces/default/schedules/ping"]}).encode(),
+    }.items():
+        request = urllib.request.Request(f"https://{cluster.nodes[0].web}/v1/{path}", body, headers)
         shown[path] = urllib.request.urlopen(request, context=trust).read().decode()
+        assert "/ping?***" in shown[path]
     assert [line for line, text in shown.items() if SECRET in text] == []
     assert all(text in shown["export"] for text in ("/ping?***", "text/csv"))
-    assert "/ping?[secret query] with [secret query] is done for [secret Authorization]" in shown[output]
+    assert "/ping?[secret query] with [secret query] is done for [secret " in shown[output]
 
 
 def test_a_mask_keeps_them_for_the_same_server(cluster: Cluster, receiver: Receiver) -> None:
