@@ -52,6 +52,9 @@ by_a_person() {
     [ "$(id -u)" -eq 0 ] || fail "run this as root"
     systemctl --quiet is-active belfry-node || fail "belfry-node does not run on this host"
     [ ! -e "$local/executor.env" ] || fail "this node has its key already. For new tokens, remove $local/executor.env and restart belfry-node"
+    if grep -Eqs '^BELFRY_SECURITY__INSECURE=.?true' /etc/belfry/node.env; then
+        fail "remove BELFRY_SECURITY__INSECURE from /etc/belfry/node.env, and run this again"
+    fi
     if ! read_config || [ -n "$(value key_file)" ]; then
         fail 'this node has a key, other members or security.insecure: follow "Secure a running cluster" in the manual'
     fi
