@@ -3,6 +3,7 @@
 import json
 import ssl
 import threading
+import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -35,7 +36,7 @@ def receiver() -> Iterator[Receiver]:
             server.heard.append((self.path, self.headers["Authorization"]))
             self.send_response(200)
             self.end_headers()
-            token = self.path.partition("=")[2]
+            token = urllib.parse.unquote(self.path.partition("=")[2])
             self.wfile.write(f"{self.path} with {token} is done for {self.headers['Authorization'].split()[1]}".encode())
 
     with Receiver(("127.0.0.1", 0), Handler) as server:
@@ -116,6 +117,20 @@ def test_a_mask_keeps_them_for_the_same_server(cluster: Cluster, receiver: Recei
     assert "no stored one" in refusal("apply -f export.yaml")
     cluster.run("schedule set ping --as-of 4", account="editor")
     assert sent() == (f"/ping?token={SECRET}", "Bearer rotated")
+
+    # That was a new schedule, so two with different secrets have had a generation 1.
+    cluster.run("schedule set ping --body new", account="editor")
+    assert "no stored one" in refusal("schedule set ping --as-of 1")
+
+
+def test_a_secret_is_hidden_as_the_receiver_has_decoded_it(cluster: Cluster, receiver: Receiver) -> None:
+    url = f"http://{receiver.host}/?token=correct%2Fhorse"
+    cluster.run(f"schedule create other --cron @yearly --url {url} --header 'Authorization:ApiKey battery-staple'")
+    cluster.run("schedule trigger other --wait")
+    shown = cluster.run(f"run get {cluster.rows('other')[0]['name']}")
+    assert "with [secret query] is done for [secret Authorization]" in shown
+    (cluster.folder / "other.yaml").write_text(cluster.run("schedule get other -o yaml"))
+    assert "another secret" not in cluster.call("diff -f other.yaml").stdout
 
 
 def test_an_import_knows_its_schedule_and_a_new_secret(cluster: Cluster, receiver: Receiver) -> None:

@@ -109,8 +109,10 @@ pub(crate) fn hide_credentials(
     run: &RunContext,
 ) {
     let mut credentials = belfry_schedule::secrets::credentials(url, headers);
-    // The client turns the user and password of a URL into a header.
+    // The receiver decodes the query, and gets the user and password of the URL as a header.
     if let Ok(request) = client.get(url).build() {
+        credentials
+            .extend(request.url().query_pairs().map(|(_, value)| ("query".to_owned(), value.into_owned())));
         let made = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
         credentials.extend(made.map(|value| ("user".to_owned(), value.to_owned())));
     }

@@ -48,7 +48,7 @@ pub fn credentials(url: &str, headers: &BTreeMap<String, String>) -> Vec<(String
     let mut request = Request { url: Address::read(url), headers: headers.clone(), payload: None };
     let mut all = Vec::new();
     for (name, value) in request.credentials() {
-        let parts = value.split(['&', ';']).filter_map(|pair| Some(pair.split_once(['=', ':'])?.1));
+        let parts = value.split(['&', ';']).filter_map(|pair| Some(pair.split_once(['=', ':', ' '])?.1));
         all.extend(parts.chain([value.as_str()]).map(|part| (name.to_owned(), part.to_owned())));
     }
     all
@@ -74,7 +74,7 @@ pub fn keep(target: &mut pb::Target, stored: Option<&pb::Target>, found: &mut Vi
         has_any = true;
         let why = match kept {
             Some(kept) if is_same_server && value == HIDDEN => return value.clone_from(kept),
-            None => "and the schedule has no stored one",
+            None => "and no stored one is known for it",
             Some(_) if is_same_server => "and other text beside it",
             Some(_) => "which is not kept for another server",
         };

@@ -18,6 +18,7 @@ use belfry_timing::Budget;
 use pb::rule::Rule;
 use prost::Message as _;
 
+use super::credentials::Version;
 use super::encode::{self, NEXT_TIMES, ScheduleEncoder, ScheduleView};
 use super::propose::request_key;
 use super::{Api, Freshness};
@@ -475,7 +476,7 @@ impl Api {
         found: &mut Violations,
     ) -> (pb::Schedule, Option<Pause>) {
         let pause = given.pause.take();
-        self.unmask(key, given.generation, &mut given, found);
+        self.unmask(key, &Version::of(&given), &mut given, found);
         let schedule = past.read(self.reader(key, &pb::Schedule::default()), given, found);
         (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, found)))
     }

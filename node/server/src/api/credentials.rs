@@ -25,29 +25,52 @@ pub(super) fn declaration(definition: &Definition, hides_credentials: bool) -> p
 }
 
 impl Api {
-    /// Replaces the masks of a written schedule by the values of a generation. 0 stands for the present one.
+    /// Replaces the masks of a written schedule by the values of the version that it was read from.
     pub(super) fn unmask(
         &self,
         key: &ScheduleKey,
-        generation: u64,
+        version: &Version,
         given: &mut pb::Schedule,
         found: &mut Violations,
     ) {
         if let Some(target) = given.target.as_mut().filter(|target| secrets::has_masks(target)) {
-            let stored = self.0.replica.read(|state| definition_of(state, key, generation));
+            let stored = self.0.replica.read(|state| version.definition(state, key));
             secrets::keep(target, stored.as_deref().map(declared_target).as_ref(), found);
         }
     }
 }
 
-/// The audit log has former definitions, also those of a deleted schedule.
-fn definition_of(state: &State, key: &ScheduleKey, generation: u64) -> Option<Arc<Definition>> {
-    let present = state.schedule_named(key).filter(|it| generation == 0 || it.generation.0 == generation);
-    if present.is_some() || generation == 0 {
-        return present.map(|it| it.definition.clone());
+/// The version that a written schedule names. The default stands for the present one.
+#[derive(Default)]
+pub(super) struct Version {
+    uid: String,
+    generation: u64,
+}
+
+impl Version {
+    pub(super) fn of(given: &pb::Schedule) -> Self {
+        Self { uid: given.uid.clone(), generation: given.generation }
     }
-    let name = names::schedule_name(key);
-    let own = state.changes_before(u64::MAX).filter(|(_, change)| *change.note.resource == *name);
-    let mut formers = own.filter_map(|(_, change)| change.former.as_ref());
-    formers.find(|it| it.generation.0 == generation).map(|it| it.definition.clone())
+
+    /// The audit log has former definitions, also those of a deleted schedule. `None` if two schedules of this name
+    /// had different targets in this generation, and no uid tells them apart.
+    fn definition(&self, state: &State, key: &ScheduleKey) -> Option<Arc<Definition>> {
+        let present = state.schedule_named(key);
+        if self.generation == 0 {
+            return present.map(|it| it.definition.clone());
+        }
+        let known = present.filter(|it| it.uid.with_text(|uid| uid == self.uid)).map(|it| it.id);
+        let name = names::schedule_name(key);
+        let own = state.changes_before(u64::MAX).filter(|(_, change)| *change.note.resource == *name);
+        let formers = own.filter_map(|(_, change)| change.former.as_ref());
+        let all = present.map(|it| (it.id, it.generation, &it.definition)).into_iter();
+        let all = all.chain(formers.map(|it| (it.schedule, it.generation, &it.definition)));
+        let mut fitting = all
+            .filter(|(id, generation, _)| {
+                generation.0 == self.generation && known.is_none_or(|known| known == *id)
+            })
+            .map(|(.., definition)| definition);
+        let first = fitting.next()?;
+        (known.is_some() || fitting.all(|other| other.target == first.target)).then(|| first.clone())
+    }
 }

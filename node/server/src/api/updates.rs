@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::batch::Single;
 use super::consequences::{Told, with_consequences};
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
+use super::credentials::Version;
 use super::edit_notes::{counts_from, with_notes};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::older_clients::protect;
@@ -517,7 +518,7 @@ impl Api {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = self.with_caller_owner(update, update.mask.merged(&stored, &update.given));
         let mut merged = protect(update.permit.level(), "Schedule", &stored, merged, &update.paths)?;
-        self.unmask(&update.key, update.given.generation, &mut merged, &mut found);
+        self.unmask(&update.key, &Version::of(&update.given), &mut merged, &mut found);
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
         if current.target.handler == CRON_JOB && !update.from_cron_job {

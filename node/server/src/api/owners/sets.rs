@@ -14,6 +14,7 @@ use belfry_schedule::{Reader, Violations};
 use prost::Message;
 
 use crate::api::Api;
+use crate::api::credentials::Version;
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
 use crate::shares::pace::breathe;
@@ -133,7 +134,7 @@ impl Api {
                 "must be KEEP: the next version would create and run it again",
             );
         }
-        self.unmask(key, 0, &mut given, found);
+        self.unmask(key, &Version::default(), &mut given, found);
         let stored = pb::Schedule { each: Some(Box::default()), ..known.clone() };
         Reader { now: None, ..self.reader(key, &stored) }.schedule(given, found)
     }
