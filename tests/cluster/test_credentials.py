@@ -37,7 +37,8 @@ def receiver() -> Iterator[Receiver]:
             self.send_response(200)
             self.end_headers()
             token = urllib.parse.unquote(self.path.partition("=")[2])
-            self.wfile.write(f"{self.path} with {token} is done for {self.headers['Authorization'].split()[1]}".encode())
+            caller = self.headers["Authorization"].split()[1]
+            self.wfile.write(f"{self.path} with {token} is done for {caller}".encode())
 
     with Receiver(("127.0.0.1", 0), Handler) as server:
         server.heard = []
