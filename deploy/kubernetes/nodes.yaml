@@ -9,6 +9,7 @@ spec:
   # The first nodes wait for each other, so they start together. Updates still go one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 5
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels: {app.kubernetes.io/component: node}
   template:
