@@ -130,8 +130,10 @@ def test_a_secret_is_hidden_as_the_receiver_has_decoded_it(cluster: Cluster, rec
     cluster.run("schedule trigger other --wait")
     shown = cluster.run(f"run get {cluster.rows('other')[0]['name']}")
     assert "with [secret query] is done for [secret Authorization]" in shown
-    (cluster.folder / "other.yaml").write_text(cluster.run("schedule get other -o yaml"))
-    assert "another secret" not in cluster.call("diff -f other.yaml").stdout
+    document = cluster.run("schedule get other -o yaml")
+    for query, is_new in (("?***", False), ("?token=rotated", True)):
+        (cluster.folder / "other.yaml").write_text(document.replace("?***", query))
+        assert ("another secret" in cluster.call("diff -f other.yaml").stdout) == is_new
 
 
 def test_an_import_knows_its_schedule_and_a_new_secret(cluster: Cluster, receiver: Receiver) -> None:

@@ -43,7 +43,6 @@ pub fn changes(before: Option<&Document>, after: &Document) -> Vec<Change> {
             .iter()
             .all(|change| ["labels", "description"].iter().any(|it| change.field.starts_with(it)))
         && before.generation < after.generation
-        && before.target == after.target
         && after.target.as_ref().is_some_and(secrets::has_masks)
     {
         changes.push(Change {

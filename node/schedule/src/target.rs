@@ -30,8 +30,12 @@ impl Reader<'_> {
     /// which work with large pages.
     pub(crate) fn target(&self, given: Option<pb::Target>, found: &mut Violations) -> Option<pb::Target> {
         const FIELD: &str = "schedule.target";
-        if given.is_some() && given == self.stored.target {
-            return given;
+        if given
+            .as_ref()
+            .zip(self.stored.target.as_ref())
+            .is_some_and(|(given, stored)| is_same(given, stored))
+        {
+            return self.stored.target.clone();
         }
         let Some(kind) = given.as_ref().and_then(|target| target.target.as_ref()) else {
             found.add(FIELD, "is required: give command, http, container or handler");
@@ -75,6 +79,18 @@ impl Reader<'_> {
         if handler == crate::SIGNED_HTTP {
             found.take("schedule.target.handler.payload", crate::signed::fields(payload));
         }
+    }
+}
+
+/// An export writes out the default method, and that is no edit.
+fn is_same(given: &pb::Target, stored: &pb::Target) -> bool {
+    match (&given.target, &stored.target) {
+        (Some(TargetKind::Http(given)), Some(TargetKind::Http(stored)))
+            if given.method == "POST" && stored.method.is_empty() =>
+        {
+            pb::HttpTarget { method: String::new(), ..given.clone() } == *stored
+        }
+        _other => given == stored,
     }
 }
 
