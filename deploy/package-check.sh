@@ -31,7 +31,7 @@ files() { (cd "$1" && find . -type f ! -path '*/lintian/*' | sed 's/site-functio
 diff <(files "$work/tree") <(files "$work/tarball") || fail "the .deb and the tarball differ"
 (cd "$work/tree" && md5sum --quiet --check "$work/control/md5sums")
 for file in share/bash-completion/completions/belfry share/zsh/vendor-completions/_belfry share/fish/vendor_completions.d/belfry.fish \
-    share/man/man1/belfry.1.gz share/man/man1/belfry-schedule-create.1.gz share/doc/belfry/{copyright,glossary.md} \
+    share/man/man1/belfry.1.gz share/man/man1/belfry-schedule-create.1.gz share/doc/belfry/{copyright,glossary.md,CHANGELOG.md} \
     lib/sysusers.d/belfry.conf lib/systemd/system/belfry-{archive,backup}.timer share/man/man1/belfry-{archive-export,cluster-snapshot-save}.1.gz; do
     [ -s "$work/tree/usr/$file" ] || fail "the .deb lacks /usr/$file"
 done

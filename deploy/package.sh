@@ -81,6 +81,7 @@ put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 for page in "$here"/../docs/{*.md,pictures/*.svg}; do
     put 644 "$page" "usr/share/doc/belfry/${page##*/docs/}"
 done
+put 644 "$here/../CHANGELOG.md" usr/share/doc/belfry/CHANGELOG.md
 put 644 "$here/package/copyright" usr/share/doc/belfry/copyright
 put 644 "$here/../LICENSE" usr/share/doc/belfry/LICENSE
 "$here/package/licences.sh" | gzip -9n >"$tree/usr/share/doc/belfry/third-party-licences.gz"
