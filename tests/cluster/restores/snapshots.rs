@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
-use belfry_sdk::pb;
+use belfry_sdk::{Executor, RunContext, Schedule, pb};
 use belfry_tests::cluster::{Cluster, PATIENCE, Setup};
+use belfry_tests::commands::until_at;
 use belfry_tests::journal::{Entry, Journal};
 use belfry_tests::ledger::{self, millis};
 
@@ -446,4 +447,36 @@ async fn a_restore_revives_no_token_before_the_resume_and_can_drop_them() {
         let is_refused = matches!(asked, Err(belfry_sdk::ClientError::Unauthenticated(_)));
         assert_eq!((asked.is_ok(), is_refused), (is_valid, !is_valid), "{asked:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_executor_ends_no_hold_of_its_owner_before_the_resume() {
+    let mut cluster = Cluster::start(1, "[dispatch]\nroll_back_after = \"1s\"").await.unwrap();
+    let (endpoints, file) = (cluster.endpoints(), cluster.folder().join("monday.snapshot"));
+    let file = file.to_str().unwrap();
+    let release = |cron: &str| {
+        let pay = Schedule::cron(cron).handler("pay", &());
+        let service = Executor::at(endpoints.clone()).handler("pay", async |_: RunContext| ());
+        tokio::spawn(service.declare("shop", [pay]).build().unwrap().run(std::future::pending::<()>()))
+    };
+    for cron in ["0 1 1 1 *", "0 2 1 1 *"] {
+        let service = release(cron);
+        until_at(&cluster, &[1], "schedule list -o json", cron).await;
+        service.abort();
+    }
+    cluster.cli(&[1], &["owner", "use", "shop", "1"]).await.unwrap().ok().unwrap();
+    cluster.cli(&[1], &["cluster", "snapshot", "save", file]).await.unwrap().ok().unwrap();
+    cluster.stop_node(1).await.unwrap();
+    restore_in_place(&cluster, file, &[]).await;
+    cluster.start_node(1).unwrap();
+    cluster.wait_for_leader().await.unwrap();
+
+    let service = release("0 1 1 1 *");
+    let (owner, follows) = ("owner get shop -o json", r#""follows_executors":true"#);
+    until_at(&cluster, &[1], owner, r#""executor_count":1"#).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(!until_at(&cluster, &[1], owner, "shop").await.contains(follows));
+    resume(&cluster, 1).await;
+    until_at(&cluster, &[1], owner, follows).await;
+    service.abort();
 }

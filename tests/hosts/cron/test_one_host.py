@@ -69,6 +69,8 @@ def test_a_node_that_has_no_key(company: Company) -> None:
     host.run("rmdir /etc/belfry/local")
     host.run("echo BELFRY_SECURITY__INSECURE=true >/etc/belfry/node.env && systemctl start belfry-node")
     host.run("belfry --timeout 60s schedule create earlier --by-hand --command true")
+    assert "remove BELFRY_SECURITY__INSECURE" in host.run("/usr/lib/belfry/secure", 1)
+    host.run("test ! -e /etc/belfry/cluster.key")
     host.run("rm /etc/belfry/node.env && systemctl restart belfry-node belfry-cron")
     as_anna = "setpriv --reuid anna env HOME=/home/anna belfry --timeout 60s schedule list"
     assert "serves only its own user and root" in host.call(as_anna).stderr

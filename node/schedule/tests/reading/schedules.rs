@@ -75,6 +75,17 @@ fn targets_are_refused_with_field_and_way_out() {
         );
         assert_eq!(problem(TargetKind::Command(target)), expected);
     }
+    let environment = BTreeMap::from([("NOTE".into(), "a\nPATH=/tmp".into())]);
+    let command = Some(pb::CommandTarget { environment, ..Default::default() });
+    let two_lines = pb::ContainerTarget { image: "backup".into(), command, ..Default::default() };
+    assert!(problem(TargetKind::Container(two_lines)).contains("environment[NOTE]: has a line break"));
+    let handler = belfry_schedule::SIGNED_HTTP.into();
+    let no_json = pb::HandlerTarget { handler, payload: "url=https://a.example/?token=t".into() };
+    let refused = problem(TargetKind::Handler(no_json));
+    assert!(
+        refused.contains("schedule.target.handler.payload: ") && !refused.contains("token=t"),
+        "{refused}"
+    );
     let option = pb::ContainerTarget { image: "--privileged".into(), ..Default::default() };
     assert!(problem(TargetKind::Container(option)).contains("container.image: is not the name of an image"));
     let options = pb::ContainerTarget {
