@@ -1,4 +1,4 @@
-//! The processes of an executor that gets SIGKILL (ORPHAN-1). Each holds a lock on a file for as long as it lives.
+//! The processes of a cancelled run (STOCK-1), and of an executor that gets SIGKILL (ORPHAN-1). Each holds a lock on a file for as long as it lives.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use belfry_tests::binary;
 use belfry_tests::cluster::{Cluster, PATIENCE};
+use belfry_tests::commands::until_at;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -88,6 +89,19 @@ async fn a_running_command_dies_with_its_executor_and_the_daemon_of_a_finished_o
         host.until(name, || !host.lives(name)).await;
     }
     assert!(host.lives("daemon"));
+}
+
+#[tokio::test]
+async fn a_cancelled_run_ends_after_its_descendants_in_other_groups() {
+    let host = Host::start().await;
+    let command = "timeout 1h HOLD own-group & (trap '' TERM; exec setsid HOLD deaf) & wait";
+    host.trigger("running", command, &[]).await;
+    host.until("not all have begun", || host.has_begun("own-group") && host.has_begun("deaf")).await;
+    let run = until_at(&host.0, &[1], "run list running -o name", "running").await;
+    host.0.cli(&[1], &["run", "cancel", &run, "--reason", "test"]).await.unwrap().ok().unwrap();
+    host.until("SIGTERM does not reach it", || !host.lives("own-group")).await;
+    until_at(&host.0, &[1], "run list running", "CANCELLED").await;
+    host.until("SIGKILL does not reach it", || !host.lives("deaf")).await;
 }
 
 #[tokio::test]

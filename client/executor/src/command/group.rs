@@ -1,11 +1,12 @@
-//! The process group of a command.
+//! The process group of a command, and the groups that its descendants have begun.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, getpgid, getpgrp};
 use tokio::time::sleep;
 
 use super::watchdog::Watchdog;
@@ -16,47 +17,47 @@ const LOOK_FIRST: Duration = Duration::from_millis(5);
 const LOOK_LAST: Duration = Duration::from_millis(100);
 
 /// The process group of a child. Killed when dropped, unless it was released.
-pub(super) struct Group(Option<Pid>);
+pub(super) struct Group {
+    leader: Option<Pid>,
+    /// The groups that got a signal. Programs such as `timeout` and `su` begin their own, which cannot be found once their parent has ended.
+    signalled: BTreeSet<Pid>,
+}
 
 impl Group {
     pub(super) fn led_by(child: Option<u32>) -> Self {
-        Self(child.and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw))
+        let leader = child.and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
+        Self { leader, signalled: BTreeSet::new() }
     }
 
     /// Lets it die with this process (ORPHAN-1).
     pub(super) fn tie_to_executor(&self) {
-        self.0.into_iter().for_each(|leader| Watchdog::lock().watch(leader));
+        self.leader.into_iter().for_each(|leader| Watchdog::lock().watch(leader));
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
-        if let Some(leader) = self.0
-            && let Err(error) = killpg(leader, signal)
-        {
-            // Usually the group has just ended by itself.
-            tracing::debug!(group = leader.as_raw(), %signal, %error, "the process group was not signalled");
+    /// Signals the group, and those of its descendants.
+    pub(super) fn signal(&mut self, signal: Signal) {
+        self.signalled.extend(self.leader);
+        let mut unvisited = Vec::from_iter(self.signalled.iter().copied());
+        while let Some(process) = unvisited.pop() {
+            self.signalled.extend(getpgid(Some(process)).ok().filter(|group| *group != getpgrp()));
+            unvisited.extend(children(process));
         }
+        // The number of a group that has ended may soon belong to another.
+        self.signalled.retain(|group| killpg(*group, signal) != Err(Errno::ESRCH));
     }
 
-    /// Completes when all processes of the group have ended, including those that the child started. The
-    /// system sends no event for that.
-    pub(super) async fn ended(&self) {
-        let Some(leader) = self.0 else { return };
-        let (mut wait, mut known) = (LOOK_FIRST, None);
-        while killpg(leader, None) != Err(Errno::ESRCH) {
-            sleep(wait).await;
-            wait = (2 * wait).min(LOOK_LAST);
-            known = match tokio::task::spawn_blocking(move || look(leader, known)).await {
-                Ok(Members::Living(process)) => Some(process),
-                Ok(Members::Nothing) => None,
-                // Without an answer the executor is ending, which kills the group.
-                Ok(Members::Ended) | Err(_) => return,
-            };
+    /// Completes when all signalled processes have ended. The system sends no event for that.
+    pub(super) async fn ended(&mut self) {
+        while let Some(&group) = self.signalled.first() {
+            end_of(group).await;
+            self.signalled.remove(&group);
         }
     }
 
     /// Leaves the group on its own. Its number may soon belong to another group.
     pub(super) fn release(&mut self) {
-        self.0.take().into_iter().for_each(|leader| Watchdog::lock().release(leader));
+        self.signalled.clear();
+        self.leader.take().into_iter().for_each(|leader| Watchdog::lock().release(leader));
     }
 }
 
@@ -64,6 +65,28 @@ impl Drop for Group {
     fn drop(&mut self) {
         self.signal(Signal::SIGKILL);
         self.release();
+    }
+}
+
+/// The children of a process, as Linux's /proc shows them.
+fn children(process: Pid) -> Vec<Pid> {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let lists: String =
+        threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("children"))).collect();
+    lists.split_whitespace().flat_map(str::parse).map(Pid::from_raw).collect()
+}
+
+async fn end_of(group: Pid) {
+    let (mut wait, mut known) = (LOOK_FIRST, None);
+    while killpg(group, None) != Err(Errno::ESRCH) {
+        sleep(wait).await;
+        wait = (2 * wait).min(LOOK_LAST);
+        known = match tokio::task::spawn_blocking(move || look(group, known)).await {
+            Ok(Members::Living(process)) => Some(process),
+            Ok(Members::Nothing) => None,
+            // Without an answer the executor is ending, which kills the group.
+            Ok(Members::Ended) | Err(_) => return,
+        };
     }
 }
 

@@ -7,7 +7,7 @@
 //! - a process group of its own, so that a cancelled run ends with its children and grandchildren (STOCK-1);
 //! - one pipe for both of its outputs, so that the tail shows them in the order in which they were written.
 //!
-//! When a run is to end, its process group gets SIGTERM. The run is over when all its processes have ended.
+//! When a run is to end, its process group and its descendants get SIGTERM. The run is over when all its processes have ended.
 //! SIGKILL follows after the grace of a cancel, or 5 s after an attempt timeout or a shutdown. If the executor dies, its [`watchdog`] kills them.
 //!
 //! With a `user` the process gets that user's uid, gid, supplementary groups, HOME, USER, LOGNAME and SHELL.
