@@ -136,6 +136,13 @@ def test_a_secret_is_hidden_as_the_receiver_has_decoded_it(cluster: Cluster, rec
         assert ("another secret" in cluster.call("diff -f other.yaml").stdout) == is_new
 
 
+def test_a_file_may_leave_out_the_default_method(cluster: Cluster, receiver: Receiver) -> None:
+    cluster.run(f"schedule create post --by-hand --http-post http://{receiver.host}/?token={SECRET}")
+    lines = cluster.run("schedule get post -o yaml").splitlines(keepends=True)
+    (cluster.folder / "post.yaml").write_text("".join(line for line in lines if "method:" not in line))
+    assert cluster.call("diff -f post.yaml").returncode == 0
+
+
 def test_an_import_knows_its_schedule_and_a_new_secret(cluster: Cluster, receiver: Receiver) -> None:
     def imported(secret: str, flags: str = "") -> tuple[str, str]:
         request = {"method": "POST", "url": f"http://ann:pw@{receiver.host}/?token={secret}", "expectCode": "200"}

@@ -108,10 +108,8 @@ pub fn misfire_window(policy: pb::MisfirePolicy) -> Option<Duration> {
 /// its name and labels.
 pub fn write_out(schedule: &mut pb::Schedule) {
     write_out_timing(schedule.timing.get_or_insert_default());
-    if let Some(pb::target::Target::Http(http)) = &mut schedule.target.get_or_insert_default().target
-        && http.method.is_empty()
-    {
-        http.method = "POST".to_owned();
+    if let Some(pb::target::Target::Http(http)) = &mut schedule.target.get_or_insert_default().target {
+        write_out_request(http);
     }
     schedule.policies.get_or_insert_default();
     schedule.history.get_or_insert_default();
@@ -122,6 +120,12 @@ pub fn write_out(schedule: &mut pb::Schedule) {
     }
     if schedule.priority == 0 {
         schedule.priority = PRIORITY;
+    }
+}
+
+pub(crate) fn write_out_request(request: &mut pb::HttpTarget) {
+    if request.method.is_empty() {
+        request.method = "POST".to_owned();
     }
 }
 

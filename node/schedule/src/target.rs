@@ -8,7 +8,7 @@ use pb::target::Target as TargetKind;
 use prost::Message as _;
 
 use crate::violations::PAYLOAD_TOO_LARGE;
-use crate::{Reader, SignedTarget, Violations, names};
+use crate::{Reader, SignedTarget, Violations, defaults, names};
 
 /// Handlers that stand for targets of their own in the contract.
 pub const COMMAND: &str = "command";
@@ -82,13 +82,16 @@ impl Reader<'_> {
     }
 }
 
-/// An export writes out the default method, and that is no edit.
+/// To write the default method out, or to leave it out, is no edit.
 fn is_same(given: &pb::Target, stored: &pb::Target) -> bool {
+    let written_out = |request: &pb::HttpTarget| {
+        let mut request = request.clone();
+        defaults::write_out_request(&mut request);
+        request
+    };
     match (&given.target, &stored.target) {
-        (Some(TargetKind::Http(given)), Some(TargetKind::Http(stored)))
-            if given.method == "POST" && stored.method.is_empty() =>
-        {
-            pb::HttpTarget { method: String::new(), ..given.clone() } == *stored
+        (Some(TargetKind::Http(given)), Some(TargetKind::Http(stored))) => {
+            written_out(given) == written_out(stored)
         }
         _other => given == stored,
     }
