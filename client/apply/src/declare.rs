@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_schedule::after;
 use belfry_schedule::names::{last, namespace_of};
+use belfry_schedule::{Violations, after};
 use belfry_sdk::{Client, ClientError, pb};
 
 use crate::declared::exported;
@@ -167,6 +167,11 @@ async fn declare(
     match document {
         Document::Namespace(namespace) => {
             let etag = match before {
+                Some(Document::Namespace(before))
+                    if namespace.pools.is_empty() && !before.pools.is_empty() =>
+                {
+                    return Err(would_open_pools(before));
+                }
                 Some(Document::Namespace(before)) => before.etag.clone(),
                 Some(_) | None => String::new(),
             };
@@ -220,6 +225,16 @@ async fn declare(
             Ok(Document::Schedule(Box::new(made)))
         }
     }
+}
+
+/// A field that is left out must not widen rights.
+fn would_open_pools(stored: &pb::Namespace) -> ClientError {
+    let (name, pools, mut found) = (last(&stored.name), stored.pools.join(", "), Violations::default());
+    let why = format_args!(
+        "is left out, which would open the pool default to {name}: write `pools: [{pools}]`, or run `belfry namespace set {name} --pools none`"
+    );
+    found.add("namespace.pools", why);
+    ClientError::invalid(found)
 }
 
 /// A request that creates a schedule together with its pause.

@@ -91,6 +91,20 @@ fn a_namespace_has_limits_and_a_share() {
 }
 
 #[belfry_limit::test]
+fn a_document_without_pools_opens_none() {
+    let node = StandIn::start();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("shop.yaml");
+    std::fs::write(&file, "{kind: Namespace, name: shop, running_max: 20}").unwrap();
+    let apply = ["apply", "-f", file.to_str().unwrap()];
+    ok(&node, &["namespace", "set", "shop", "--pools", "erp"]);
+    let refused = run(&node, &apply);
+    assert!(refused.code != Some(0) && refused.stderr.contains("`pools: [erp]`"), "{}", refused.stderr);
+    ok(&node, &["namespace", "set", "shop", "--pools", "none"]);
+    ok(&node, &apply);
+}
+
+#[belfry_limit::test]
 fn files_beyond_a_limit_are_refused_with_their_name_and_the_limit() {
     let (node, folder) = (StandIn::start(), tempfile::tempdir().unwrap());
     let large = "x".repeat(500_000);
