@@ -65,7 +65,7 @@ pub const CONTAINER: &str = "container";
 /// Adds the stock handlers that need nothing but this machine: commands and HTTP requests.
 #[must_use]
 pub fn stock(builder: ExecutorBuilder) -> ExecutorBuilder {
-    let builder = builder.checker(|_, payload| command::check(command::Users::default(), payload));
+    let builder = builder.checker(|asked| command::check(command::OfHost::default(), asked));
     builder.handler(COMMAND, CommandHandler::new()).handler(HTTP, HttpHandler::new())
 }
 

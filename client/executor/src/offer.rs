@@ -118,8 +118,8 @@ impl Offer {
                 offering.add(&with_secrets(COMMAND), commands.clone());
             }
             offering.add(COMMAND, commands);
-            let users = users.clone();
-            offering.builder = offering.builder.checker(move |_, payload| check(users.clone(), payload));
+            let of_host = OfHost { secrets: secrets.clone(), users: users.clone() };
+            offering.builder = offering.builder.checker(move |asked| check(of_host.clone(), asked));
         }
         if let Some(http) = http {
             if let Some(secrets) = &secrets {

@@ -89,16 +89,23 @@ pub(crate) fn values(
     wanted: BTreeMap<String, String>,
     run: &RunContext,
 ) -> Result<BTreeMap<String, String>, SecretError> {
-    let mut values = BTreeMap::new();
-    let mut hidden = Vec::with_capacity(wanted.len());
-    for (of, name) in wanted {
-        let secrets = secrets.ok_or_else(|| SecretError::NoFolder { name: name.clone() })?;
-        let value = secrets.read(run.run.namespace(), &name)?;
-        hidden.push((name, value.clone()));
-        values.insert(of, value);
-    }
-    run.output.hide(hidden.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let values = read_all(secrets, &wanted, run.run.namespace())?;
+    run.output
+        .hide(wanted.values().zip(values.values()).map(|(name, value)| (name.as_str(), value.as_str())));
     Ok(values)
+}
+
+/// Reads the secrets that some variables or headers name.
+pub(crate) fn read_all(
+    secrets: Option<&Secrets>,
+    wanted: &BTreeMap<String, String>,
+    namespace: &str,
+) -> Result<BTreeMap<String, String>, SecretError> {
+    let read = |(of, name): (&String, &String)| {
+        let secrets = secrets.ok_or_else(|| SecretError::NoFolder { name: name.clone() })?;
+        Ok((of.clone(), secrets.read(namespace, name)?))
+    };
+    wanted.iter().map(read).collect()
 }
 
 /// Hides the credentials of a request in the texts of its run. A redirect or an error page often quotes them.

@@ -1774,9 +1774,11 @@ func (x *Output) GetData() []byte {
 type Check struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the leader.
-	Id            uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Handler       string `protobuf:"bytes,2,opt,name=handler,proto3" json:"handler,omitempty"`
-	Payload       []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	Id      uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Handler string `protobuf:"bytes,2,opt,name=handler,proto3" json:"handler,omitempty"`
+	Payload []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	// The namespace of the schedule, whose secrets a run would read.
+	Namespace     string `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1830,6 +1832,13 @@ func (x *Check) GetPayload() []byte {
 		return x.Payload
 	}
 	return nil
+}
+
+func (x *Check) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
 }
 
 type Checked struct {
@@ -3031,11 +3040,12 @@ const file_belfry_v1_executors_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"K\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"i\n" +
 	"\x05Check\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\ahandler\x18\x02 \x01(\tR\ahandler\x12\x18\n" +
-	"\apayload\x18\x03 \x01(\fR\apayload\"[\n" +
+	"\apayload\x18\x03 \x01(\fR\apayload\x12\x1c\n" +
+	"\tnamespace\x18\x04 \x01(\tR\tnamespace\"[\n" +
 	"\aChecked\x12\x19\n" +
 	"\bcheck_id\x18\x01 \x01(\x04R\acheckId\x12\x1b\n" +
 	"\tcan_start\x18\x02 \x01(\bR\bcanStart\x12\x18\n" +

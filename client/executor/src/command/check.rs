@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
+use belfry_sdk::pb;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::unistd::{AccessFlags, faccessat};
@@ -16,7 +16,7 @@ use super::error::CommandError;
 use super::first_program::{line_of, start_of};
 use super::identity::{Identity, IdentityError, in_home};
 use super::start::with_rights_of;
-use super::{Invocation, Users};
+use super::{Invocation, OfHost};
 
 /// The search path of a process without `PATH`.
 const USUAL_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
@@ -24,14 +24,15 @@ const USUAL_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 const FIRST_LINE_BYTES_MAX: u64 = 256;
 
 /// Gives the things that were checked, or the obstacle.
-pub(crate) async fn check(users: Users, payload: Bytes) -> Result<String, String> {
-    try_check(&users, payload).await.map_err(|error| error.to_string())
+pub(crate) async fn check(of_host: OfHost, asked: pb::Check) -> Result<String, String> {
+    try_check(&of_host, asked).await.map_err(|error| error.to_string())
 }
 
-async fn try_check(users: &Users, payload: Bytes) -> Result<String, CommandError> {
-    let mut invocation = Invocation::read(payload)?;
-    users.check(invocation.user.as_deref())?;
-    let identity = invocation.look_up_user().await?;
+async fn try_check(of_host: &OfHost, asked: pb::Check) -> Result<String, CommandError> {
+    let mut invocation = Invocation::read(asked.payload)?;
+    let identity = invocation
+        .prepare(of_host, |secrets, wanted| crate::secrets::read_all(secrets, &wanted, &asked.namespace))
+        .await?;
     let (program, user) = (invocation.program.clone(), invocation.user.clone());
     let looked = with_rights_of(identity.clone(), move || look(&invocation, identity.as_ref())).await;
     looked.unwrap_or_else(|cause| match user {
@@ -128,6 +129,7 @@ mod tests {
     use belfry_sdk::pb;
     use prost::Message as _;
 
+    use super::super::Users;
     use super::*;
 
     #[belfry_limit::test]
@@ -165,7 +167,7 @@ mod tests {
             (argv(&["/no/bash", "-c", "./pay"]), Err("/no/bash")),
             (pb::CommandTarget { user: "no-such-user".into(), ..line("./pay") }, Err("there is no user")),
         ] {
-            let result = check(Users::default(), target.encode_to_vec().into()).await;
+            let result = check(OfHost::default(), asking(&target)).await;
             let is_expected = match (&result, expected) {
                 (Ok(checked), Ok(end)) => checked.ends_with(end),
                 (Err(obstacle), Err(part)) => {
@@ -180,7 +182,28 @@ mod tests {
         // PROBE-2: the guard answers before any file or user is looked at.
         let hidden = pb::CommandTarget { user: "no-such-user".into(), ..line("./closed") };
         let refused =
-            check(Users::new(vec!["shop".into()]), hidden.encode_to_vec().into()).await.unwrap_err();
+            check(OfHost { users: Users::new(vec!["shop".into()]), secrets: None }, asking(&hidden))
+                .await
+                .unwrap_err();
         assert!(refused.contains("--allow-user") && !refused.contains("closed"), "{refused}");
+    }
+
+    #[tokio::test]
+    async fn a_secret_must_be_in_the_folder_of_the_namespace() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join("shop")).unwrap();
+        std::fs::write(folder.path().join("shop/key"), "hunter2").unwrap();
+        let of_host =
+            OfHost { secrets: Some(crate::Secrets::new(folder.path()).unwrap()), ..OfHost::default() };
+        for (name, can_start) in [("key", true), ("typo", false)] {
+            let secrets = [("KEY".to_owned(), name.to_owned())].into();
+            let target = pb::CommandTarget { shell: "true".into(), secrets, ..Default::default() };
+            let result = check(of_host.clone(), asking(&target)).await;
+            assert!(result.is_ok() == can_start && !format!("{result:?}").contains("hunter2"), "{result:?}");
+        }
+    }
+
+    fn asking(target: &pb::CommandTarget) -> pb::Check {
+        pb::Check { payload: target.encode_to_vec().into(), namespace: "shop".into(), ..Default::default() }
     }
 }

@@ -134,10 +134,8 @@ impl CommandHandler {
 
     async fn try_run(&self, of_host: &OfHost, run: &RunContext) -> Result<Outcome, CommandError> {
         let mut invocation = Invocation::read(run.payload.clone())?;
-        of_host.users.check(invocation.user.as_deref())?;
-        let secrets = std::mem::take(&mut invocation.secrets);
-        invocation.environment.extend(secrets::values(of_host.secrets.as_ref(), secrets, run)?);
-        let identity = invocation.look_up_user().await?;
+        let identity =
+            invocation.prepare(of_host, |secrets, wanted| secrets::values(secrets, wanted, run)).await?;
         if let Some((prepare, asked)) = self.prepare.zip(invocation.as_taken_over(run)) {
             match on_a_thread(move || prepare(&asked))
                 .await
@@ -243,6 +241,20 @@ impl Invocation {
             stdin: target.stdin,
             secrets: target.secrets,
         })
+    }
+
+    /// The steps before a start, which a check takes too: the guard of users, the secrets, and the user.
+    async fn prepare(
+        &mut self,
+        of_host: &OfHost,
+        read: impl FnOnce(
+            Option<&Secrets>,
+            BTreeMap<String, String>,
+        ) -> Result<BTreeMap<String, String>, secrets::SecretError>,
+    ) -> Result<Option<Identity>, CommandError> {
+        of_host.users.check(self.user.as_deref())?;
+        self.environment.extend(read(of_host.secrets.as_ref(), std::mem::take(&mut self.secrets))?);
+        self.look_up_user().await
     }
 
     /// Looks up the user that the command runs as, and that user's home. `None` stands for the

@@ -348,14 +348,14 @@ impl<Results> ExecutorBuilder<Results> {
         self
     }
 
-    /// Answers `belfry schedule check` for commands. `check` gets the handler's name and the payload, and must start nothing.
+    /// Answers `belfry schedule check` for commands. `check` must start nothing.
     /// It returns the things that it has checked, or the obstacle.
     #[must_use]
-    pub fn checker<F>(mut self, check: impl Fn(String, bytes::Bytes) -> F + Send + Sync + 'static) -> Self
+    pub fn checker<F>(mut self, check: impl Fn(crate::pb::Check) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<String, String>> + Send + 'static,
     {
-        self.checker = Some(Arc::new(move |handler, payload| Box::pin(check(handler, payload))));
+        self.checker = Some(Arc::new(move |asked| Box::pin(check(asked))));
         self
     }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -15,9 +14,8 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 /// Checks under way. A check of a disk that hangs keeps its place, so further ones get no answer.
 const CHECKS_MAX: usize = 16;
 
-/// Takes a handler's name and a payload. Gives the things that were checked, or the obstacle.
-pub(super) type Checker =
-    Arc<dyn Fn(String, Bytes) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+/// Gives the things that were checked, or the obstacle.
+pub(super) type Checker = Arc<dyn Fn(pb::Check) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
 /// Answers checks beside the runtime.
 pub(super) struct Checks {
@@ -34,13 +32,13 @@ impl Checks {
     pub(super) fn begin(&self, check: pb::Check, outbound: &mpsc::Sender<pb::ExecutorMessage>) {
         let Ok(place) = self.places.clone().try_acquire_owned() else { return };
         // The connection must be able to end while the check hangs.
-        let (checking, outbound) = ((self.checker)(check.handler, check.payload), outbound.downgrade());
+        let check_id = check.id;
+        let (checking, outbound) = ((self.checker)(check), outbound.downgrade());
         tokio::spawn(async move {
             let result = checking.await;
             let can_start = result.is_ok();
             let (Ok(message) | Err(message)) = result;
-            let checked =
-                pb::Checked { check_id: check.id, can_start, message: one_line(&message, MESSAGE_BYTES_MAX) };
+            let checked = pb::Checked { check_id, can_start, message: one_line(&message, MESSAGE_BYTES_MAX) };
             if let Some(outbound) = outbound.upgrade() {
                 // The leader has forgotten the questions of a connection that has ended.
                 let _ = outbound.send(pb::ExecutorMessage { message: Some(Message::Checked(checked)) }).await;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::account::Right;
-use belfry_core::definition::Target;
 use belfry_core::{Rejection, Schedule, ScheduleKey};
 use belfry_diagnosis::now::takes_runs_of;
 use belfry_proto::v1 as pb;
@@ -53,9 +52,9 @@ impl Api {
         };
         let mut executors = self.0.leader.all_executors().executors;
         executors.retain(|executor| takes_runs_of(executor, &schedule));
-        let (questions, target) = (self.0.leader.questions(), &schedule.definition.target);
+        let questions = self.0.leader.questions();
         let asked = executors.iter().take(EXECUTORS_MAX).map(async |executor| {
-            let (result, message) = ask(questions.as_ref(), &executor.executor_id, target).await;
+            let (result, message) = ask(questions.as_ref(), &executor.executor_id, &schedule).await;
             Answer { executor: executor.display_name.clone(), result: result.into(), message }
         });
         let more_count = u32::try_from(executors.len().saturating_sub(EXECUTORS_MAX)).unwrap_or(u32::MAX);
@@ -72,12 +71,18 @@ impl Api {
     }
 }
 
-async fn ask(questions: Option<&Arc<Questions>>, executor: &str, target: &Target) -> (CheckResult, String) {
+async fn ask(
+    questions: Option<&Arc<Questions>>,
+    executor: &str,
+    schedule: &Schedule,
+) -> (CheckResult, String) {
+    let (target, namespace) = (&schedule.definition.target, schedule.key.namespace.to_string());
     let unchecked = |why: &str| (CheckResult::NotChecked, why.to_owned());
     if !matches!(target.handler.as_str(), "command" | "command+secrets") {
         return unchecked("it is connected and offers the handler; only commands are checked further");
     }
-    let check = pb::Check { id: 0, handler: target.handler.clone(), payload: target.payload.clone() };
+    let check =
+        pb::Check { id: 0, handler: target.handler.clone(), payload: target.payload.clone(), namespace };
     let mut question = match questions.ok_or(NotAsked::Away).and_then(|all| all.check(executor, check)) {
         Ok(question) => question,
         Err(NotAsked::Away) => return unchecked("it is busy, or has just left: try again"),
