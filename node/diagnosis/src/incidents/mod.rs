@@ -8,8 +8,7 @@
 //! - INCIDENT-2: an incident is over only when none of its members may still have its cause. If they get another cause instead, the
 //!   incident takes that over.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
-//! - INCIDENT-6: an incident also takes schedules that fail in its first minute or later with a similar error, and work that its advice
-//!   leaves owed.
+//! - INCIDENT-6: an incident also takes schedules that fail with a similar error, and work that its advice leaves owed.
 //!
 //! An incident tracks its *members*: the affected schedules, or a node. A judgement names only the main cause of a schedule, so a
 //! cause that vanishes may only be hidden by another one, or by a running repair.
@@ -41,9 +40,6 @@ use crate::words;
 /// Time from finding a cause to its first message. Schedules that fail together then share a message, and an executor that restarts
 /// causes none.
 const GATHER_FOR: Duration = Duration::from_secs(4);
-
-/// Failures that begin within this time share an incident, whatever their errors. One outage has many wordings.
-const TOGETHER_WITHIN: Duration = Duration::from_secs(60);
 
 /// An incident must be quiet for this long before it is resolved. Its [`ending`] may ask for longer.
 const QUIET_FOR: Duration = Duration::from_secs(10);
@@ -228,7 +224,7 @@ struct OpenIncident<'a> {
 /// Gives each finding to an existing incident, and returns the findings that need a new one.
 ///
 /// It tries in turn: the incident with the finding's key or kind, one with the same error, one that has lost its own cause and has
-/// most of the finding's members, one whose advice has led to the finding, and one that has just opened for another failure.
+/// most of the finding's members, and one whose advice has led to the finding.
 fn assign<'a>(
     all: &mut [OpenIncident<'a>],
     wishes: ChannelSettings,
@@ -297,12 +293,6 @@ fn assign<'a>(
         false
     });
     unassigned.retain(|finding| !wishes.tolerates(finding));
-    if let Some(open) = all.iter_mut().find(|open| open.has_just_failed(now)) {
-        for finding in unassigned.extract_if(.., |finding| is_failure(finding)) {
-            cause_name(finding).clone_into(&mut open.incident.key);
-            open.findings.push(finding);
-        }
-    }
     unassigned.into_iter()
 }
 
@@ -318,8 +308,7 @@ fn open_new<'a>(
         kinds.entry((finding.concern.can_wait, cause_name(finding))).or_default().push(finding)
     });
     for ((_, kind), findings) in kinds {
-        let singles_max = if is_failure(findings[0]) { 1 } else { SINGLES_MAX };
-        let are_many = findings.len() > singles_max || active_count(all) + findings.len() > INCIDENTS_MAX;
+        let are_many = findings.len() > SINGLES_MAX || active_count(all) + findings.len() > INCIDENTS_MAX;
         for findings in findings.chunks(if are_many { findings.len() } else { 1 }) {
             let key = if are_many { kind } else { &findings[0].key };
             let incident =
@@ -387,13 +376,6 @@ impl OpenIncident<'_> {
             && finding.concern.cause() == Cause::NotServed
             && finding.members.is_subset(&self.members);
         is_left_owed || (key == cause_name(finding) && !self.members.is_disjoint(&finding.members))
-    }
-
-    /// Reports whether the incident is about failures that have begun within [`TOGETHER_WITHIN`].
-    fn has_just_failed(&self, now: UnixMillis) -> bool {
-        !self.has_changed
-            && self.findings.first().is_some_and(|finding| is_failure(finding))
-            && now.since(UnixMillis(self.incident.opened_unix_ms)) <= TOGETHER_WITHIN
     }
 
     /// Reports whether a finding has the error of an incident that has no other cause now (INCIDENT-6).
@@ -605,11 +587,6 @@ fn can_alternate(one: Cause, other: Cause) -> bool {
         (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed)
             | (Cause::AtRisk | Cause::NotDone, Cause::AtRisk | Cause::NotDone)
     )
-}
-
-/// Reports whether a finding is about failed runs, and is urgent.
-fn is_failure(finding: &Finding) -> bool {
-    finding.concern.cause() == Cause::Failing && !finding.concern.can_wait
 }
 
 fn cause_name(finding: &Finding) -> &'static str {

@@ -500,13 +500,14 @@ fn failing_with(member: u64, error: u32, owes_each: bool) -> Finding {
 }
 
 #[test]
-fn incident_6_the_failures_of_one_minute_page_once_and_each_error_is_told() {
+fn incident_6_a_failure_with_an_error_of_its_own_pages_by_name() {
     let first = |count: u32| sees((0..count).map(|it| failing_with(it.into(), it, false)));
     assert_eq!(
         sent([(12, first(1)), (24, first(2)), (100, first(3)), (200, first(4))]),
         [
             "4 Opened 1 s0: error 0.",
-            "64 Updated 3 s0: error 0. (and 2 more causes); among them s1 (error 1.), s2 (error 2.)",
+            "16 Opened 1 s1: error 1.",
+            "28 Opened 1 s2: error 2.",
             "104 Opened 1 s3: error 3.",
         ]
     );
@@ -530,8 +531,8 @@ fn incident_8_each_schedule_that_owes_each_period_is_named_and_again_after_its_r
     assert_eq!(lines.len(), 2, "{lines:?}");
     let words: BTreeSet<_> = lines.iter().flat_map(|line| line.split([' ', ','])).collect();
     assert!((1..300).all(|member| words.contains(format!("s{member}").as_str())));
-    let lines = sent([(100, among(2)), (200, among(1)), (290, among(2))]);
-    assert!(lines.len() == 2 && lines.iter().all(|line| line.ends_with("; among them s1")), "{lines:?}");
+    let lines = sent([(100, among(7)), (200, among(6)), (290, among(7))]);
+    assert!(lines.len() == 2 && lines.iter().all(|line| line.ends_with(" s6")), "{lines:?}");
 }
 
 #[test]
@@ -541,7 +542,8 @@ fn incident_8_an_error_is_not_quoted_by_a_longer_one() {
         finding.work.failures[0].error = Some((code, format!("error {code}")));
         finding
     };
-    let lines = sent([(100, sees([exits(0, 137), exits(1, 1)]))]);
+    let lines =
+        sent([(100, sees([exits(0, 137), exits(1, 1)].into_iter().chain((2..6).map(|it| exits(it, 137)))))]);
     assert!(lines[0].ends_with("among them s1 (error 1)"), "{lines:?}");
 }
 
@@ -554,11 +556,14 @@ fn incident_8_an_error_without_room_comes_in_the_next_update() {
 
 #[test]
 fn incident_8_a_noisy_schedule_hides_neither_the_changed_error_nor_the_relapse_of_another() {
-    let both = |turn| sees([failing_with(1, turn, false), failing_with(2, 1000 + turn / 300, false)]);
+    // So many causes share an incident.
+    let noisy =
+        |turn| [failing_with(1, turn, false)].into_iter().chain((3..8).map(|it| failing_with(it, 1, false)));
+    let both = |turn| sees(noisy(turn).chain([failing_with(2, 1000 + turn / 300, false)]));
     let changed = sent((1..370).map(|turn| (10 * i64::from(turn), both(turn)))).pop().unwrap();
     assert!(changed.starts_with("2990 ") && changed.ends_with("s2 (error 1001.)"), "{changed}");
-    let again = sent([(100, both(1)), (150, sees([failing_with(1, 1, false)])), (900, both(1))]);
-    assert_eq!(again[1..], ["304 Updated 2 s1: error 1. (and 1 more cause); among them s2"]);
+    let again = sent([(100, both(1)), (150, sees(noisy(1))), (900, both(1))]);
+    assert_eq!(again[1..], ["304 Updated 7 s1: error 1. (and 6 more causes); among them s2"]);
 }
 
 #[test]
