@@ -77,7 +77,8 @@ const GRANT_BYTES_PER_MESSAGE: usize = 2 << 20;
 /// A clean-up starts at once when the ended runs here outnumber the ready ones by this much.
 const DEAD_MIN: usize = 1024;
 
-/// Interval between clean-ups of fewer ended runs. The number of waiting runs is wrong for at most this long.
+/// Interval between clean-ups of fewer ended runs, while more than [`DEAD_MIN`] runs are known. Only then can the number of waiting
+/// runs include ended ones.
 const LOOK_PERIOD: Duration = Duration::from_secs(5);
 
 /// First back-off of a run that was declined or whose offer timed out. It doubles each time.
@@ -439,11 +440,12 @@ impl Dispatch {
 
     /// Returns the waiting runs for a comparison with the ledger, where `ready` runs may begin. The
     /// dispatcher is not told when a waiting run is merged, cancelled or expires. Returns nothing if no such
-    /// run is here, or if there are few and the last comparison was less than [`LOOK_PERIOD`] ago.
+    /// run is here, or if there are few among many and the last comparison was less than [`LOOK_PERIOD`] ago.
     pub(crate) fn suspects(&mut self, ready: usize, now: Instant) -> Vec<RunId> {
         let offered = self.lanes.pools_in_use().map(|(_, pool)| pool.gate.under_way.offered as usize);
         let over = (self.waiting + offered.sum::<usize>()).saturating_sub(ready);
-        let is_time = self.looked_at.is_none_or(|at| now.duration_since(at) >= LOOK_PERIOD);
+        let is_time = self.runs.len() <= DEAD_MIN
+            || self.looked_at.is_none_or(|at| now.duration_since(at) >= LOOK_PERIOD);
         if over == 0 || (!is_time && over <= ready + DEAD_MIN) {
             return Vec::new();
         }

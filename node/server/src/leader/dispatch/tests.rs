@@ -325,14 +325,13 @@ fn runs_that_are_over_do_not_pile_up_without_an_executor() {
 }
 
 #[test]
-fn few_runs_that_are_over_are_found_after_a_while() {
+fn few_runs_that_are_over_are_found_at_once() {
     let now = Instant::now();
     let mut dispatch = Dispatch::new(BUDGET);
     (1..=3).for_each(|id| dispatch.offer(run(id), now));
     assert_eq!(dispatch.suspects(3, now), []);
     assert_eq!(dispatch.suspects(2, now).len(), 3);
-    assert_eq!(dispatch.suspects(2, now + SECOND), [], "they were looked for a moment ago");
-    assert_eq!(dispatch.suspects(2, now + LOOK_PERIOD).len(), 3);
+    assert_eq!(dispatch.suspects(2, now + SECOND).len(), 3);
     // An offered run is also ready in the ledger, so it does not hide a run that has ended.
     dispatch.join(SessionId(0), executor(1, "command"));
     dispatch.credit(SessionId(0), 1);
