@@ -1,7 +1,7 @@
 //! Converts the coverage of a schedule to the periods of the contract, each with its state in words.
 
 use belfry_core::coverage::{PeriodKind, Stretch, Window};
-use belfry_core::{Run, State};
+use belfry_core::{Run, Schedule, State};
 use belfry_proto::v1 as pb;
 use pb::period::{Cause, State as Wire};
 
@@ -14,8 +14,35 @@ pub fn stretch(stretch: &Stretch) -> pb::Period {
     pb::Period { count, ..period(stretch.window(), stretch.kind) }
 }
 
+/// The coverage of a schedule within a window. An entry says if some of its work is in doubt.
+pub fn coverage(state: &State, schedule: &Schedule, within: Window) -> pb::Coverage {
+    let (periods, undecided) = (state.periods_shown(schedule.id), state.undecided(schedule.id));
+    let entries = |span: Stretch| {
+        let is_doubted = schedule.coverage().is_some_and(|it| it.open_doubts(span.window()).next().is_some());
+        let is_undecided = undecided.iter().any(|(merged, _)| merged.window().shares_work(span.window()));
+        let text = match span.kind {
+            PeriodKind::Failed | PeriodKind::Missed if is_doubted => {
+                Some("owed, but some of it may be done: check the work first")
+            }
+            PeriodKind::Done if is_undecided => {
+                Some("done only if the job reads its window: one run covered several periods")
+            }
+            _certain => None,
+        };
+        with_stale(&span, schedule.stale_windows()).into_iter().map(move |entry| match text {
+            Some(text) if entry.cause() != Cause::Stale => pb::Period { text: text.to_owned(), ..entry },
+            Some(_) | None => entry,
+        })
+    };
+    pb::Coverage {
+        periods: periods.spans(within).flat_map(entries).collect(),
+        handed_until_time: Some(timestamp(periods.handed_until())),
+        owed_count: periods.owed().all.map_or(0, |owed| owed.count),
+    }
+}
+
 /// Converts a stretch. If it is done, each of the `stale` windows in it becomes an entry of its own.
-pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
+fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
     if span.kind != PeriodKind::Done {
         return vec![stretch(span)];
     }

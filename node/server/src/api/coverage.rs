@@ -13,7 +13,7 @@ use belfry_schedule::filter::Filter;
 use belfry_schedule::selector::Selector;
 
 use super::consequences::{Flags, Foreseen};
-use super::encode::{self, timestamp};
+use super::encode;
 use super::pages::{self, Place};
 use super::propose::request_key;
 use super::runs::{Scope, read_states};
@@ -54,16 +54,9 @@ impl Api {
         let key = found.or(key)?;
         let permit = caller.may(Right::View, &key.namespace)?;
         self.barrier(&permit, freshness).await?;
-        let read = self.0.replica.read(|state| {
-            let found = state.schedule_named(&key)?;
-            Some((state.periods_shown(found.id), found.stale_windows().to_vec()))
-        });
-        let (read, stale) = read.ok_or(Rejection::ScheduleNotFound { key })?;
-        Ok(pb::Coverage {
-            periods: read.spans(within).flat_map(|span| periods::with_stale(&span, &stale)).collect(),
-            handed_until_time: Some(timestamp(read.handed_until())),
-            owed_count: read.owed().all.map_or(0, |owed| owed.count),
-        })
+        let read =
+            self.0.replica.read(|state| Some(periods::coverage(state, state.schedule_named(&key)?, within)));
+        Ok(read.ok_or(Rejection::ScheduleNotFound { key })?)
     }
 
     pub(super) async fn owed_periods(
