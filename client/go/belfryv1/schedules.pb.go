@@ -1614,7 +1614,7 @@ type Liveness struct {
 	SuccessWithin *durationpb.Duration `protobuf:"bytes,2,opt,name=success_within,json=successWithin,proto3" json:"success_within,omitempty"`
 	// Turns the reports off.
 	Disabled bool `protobuf:"varint,3,opt,name=disabled,proto3" json:"disabled,omitempty"`
-	// A run whose attempt takes longer is reported, and goes on. Unset: none is.
+	// A run whose attempt takes longer is reported, and goes on. Unset: 1 h if the attempt timeout is 30 days, or else never.
 	WarnAfter *durationpb.Duration `protobuf:"bytes,4,opt,name=warn_after,json=warnAfter,proto3" json:"warn_after,omitempty"`
 	// A run of the timing is reported if it is not done this long after its instant, whether it has begun or not. It is
 	// reported earlier if its usual duration says that it will not be. It goes on. Unset: no limit.
@@ -2890,7 +2890,7 @@ type Policies struct {
 	// Latest begin after the scheduled time. A run that has not begun by then becomes EXPIRED. Unset: none
 	// (late, not dropped).
 	StartDeadline *durationpb.Duration `protobuf:"bytes,4,opt,name=start_deadline,json=startDeadline,proto3" json:"start_deadline,omitempty"`
-	// Longest time of an attempt, after which the executor kills the run. Unset: 1 h.
+	// Longest time of an attempt, after which the executor kills the run. Unset: 30 days, or 1 h for `target.http`.
 	AttemptTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=attempt_timeout,json=attemptTimeout,proto3" json:"attempt_timeout,omitempty"`
 	// Longest silence of an executor before its running runs become UNKNOWN. Unset: 30 s.
 	LeaseDuration *durationpb.Duration `protobuf:"bytes,6,opt,name=lease_duration,json=leaseDuration,proto3" json:"lease_duration,omitempty"`

@@ -1,6 +1,7 @@
 //! The sums and the verdict of a whole report.
 //!
-//! - CLEAN-1: a report is clean only if it has no discrepancy, nothing urgent needs attention, and the node could judge that.
+//! - CLEAN-1: a report is clean only if it has no discrepancy, nothing urgent needs attention, no release is refused, no calendar is
+//!   ending, and the node could judge that.
 
 use belfry_proto::v1 as pb;
 use pb::report_runs_response::Verdict;
@@ -11,16 +12,23 @@ use crate::range::LISTED_MAX;
 
 /// Judges a report (CLEAN-1). A range of the past has no `attention`.
 pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verdict {
-    let is_urgent = attention.is_some_and(|it| it.concerns.iter().any(|concern| !concern.can_wait));
+    let needs_person = attention.is_some_and(|it| {
+        it.concerns.iter().any(|concern| !concern.can_wait || spoils_runs(concern.cause()))
+    });
     // `PARTIAL` does not count, because the report itself has read the schedules that the concerns left out.
     let is_incomplete = attention.is_some_and(|it| it.unjudged.iter().any(|why| why != PARTIAL));
-    if has_discrepancy || is_urgent {
+    if has_discrepancy || needs_person {
         Verdict::NotClean
     } else if is_incomplete {
         Verdict::Incomplete
     } else {
         Verdict::Clean
     }
+}
+
+/// Reports whether a cause makes runs go wrong, although it need not wake anybody.
+pub(crate) fn spoils_runs(cause: pb::concern::Cause) -> bool {
+    matches!(cause, pb::concern::Cause::SetNotInForce | pb::concern::Cause::CalendarEnding)
 }
 
 /// The request for the current concerns that goes with a report. `None` if the range of the report has an end.
@@ -63,6 +71,25 @@ fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {
         match counts.iter_mut().find(|own| own.state == one.state) {
             Some(own) => own.count += one.count,
             None => counts.push(*one),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pb::concern::Cause;
+
+    use super::*;
+
+    #[test]
+    fn clean_1_a_refused_release_and_an_ending_calendar_are_not_clean() {
+        for (cause, expected) in [
+            (Cause::SetNotInForce, Verdict::NotClean),
+            (Cause::CalendarEnding, Verdict::NotClean),
+            (Cause::LongPause, Verdict::Clean),
+        ] {
+            let concerns = vec![pb::Concern { cause: cause.into(), can_wait: true, ..Default::default() }];
+            assert_eq!(verdict(false, Some(&pb::Attention { concerns, ..Default::default() })), expected);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The one table of defaults: the values of fields that a declaration leaves unset, and the bounds of those
 //! that depend on a policy.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
@@ -11,13 +12,16 @@ pub const POOL: &str = "default";
 /// The priority of a schedule that has none.
 pub const PRIORITY: u32 = 5;
 
+/// The statuses by which a request succeeds if it names none.
+pub const SUCCESS_CODES: Range<u32> = 200..300;
+
 /// The policies of a schedule that says nothing of them.
 pub const POLICIES: pb::Policies = pb::Policies {
     overlap_policy: pb::OverlapPolicy::HoldOne as i32,
     misfire_policy: pb::MisfirePolicy::Coalesce as i32,
     unknown_outcome_policy: pb::UnknownOutcomePolicy::Hold as i32,
     start_deadline: None,
-    attempt_timeout: seconds(3600),
+    attempt_timeout: seconds(30 * 24 * 3600),
     lease_duration: seconds(30),
     overlap_limit: 0,
     misfire_window: None,
@@ -27,6 +31,24 @@ pub const POLICIES: pb::Policies = pb::Policies {
     cancel_grace: seconds(10),
     window_policy: pb::WindowPolicy::SinceInstant as i32,
 };
+
+/// The time limit of an attempt. A plain request that has no answer after an hour will get none.
+pub fn attempt_timeout(target: Option<&pb::Target>) -> Option<prost_types::Duration> {
+    match target.and_then(|it| it.target.as_ref()) {
+        Some(pb::target::Target::Http(_)) => seconds(3600),
+        Some(_) | None => POLICIES.attempt_timeout,
+    }
+}
+
+/// The time after which an attempt without a shorter limit is reported.
+pub const WARN_AFTER: Duration = Duration::from_secs(3600);
+
+/// The time after which an attempt is slow. A limit of its own says that it may take that long.
+pub fn warn_after(schedule: &pb::Schedule) -> Option<Duration> {
+    let is_unlimited =
+        schedule.policies.as_ref().is_some_and(|it| it.attempt_timeout == POLICIES.attempt_timeout);
+    schedule.liveness.and_then(|it| it.warn_after).map(crate::span).or(is_unlimited.then_some(WARN_AFTER))
+}
 
 /// The policies for overlap and misfire of a schedule that says nothing of them.
 ///
@@ -133,6 +155,7 @@ pub(crate) fn write_out_request(request: &mut pb::HttpTarget) {
 pub fn leave_out(schedule: &mut pb::Schedule) {
     let owes = schedule.liveness.unwrap_or_default().owes();
     if let Some(policies) = &mut schedule.policies {
+        unset(&mut policies.attempt_timeout, attempt_timeout(schedule.target.as_ref()));
         leave_out_policies(policies, owes);
     }
     if let Some(timing) = &mut schedule.timing {
@@ -162,7 +185,6 @@ fn leave_out_policies(policies: &mut pb::Policies, owes: pb::Owes) {
     unset(&mut policies.misfire_limit, misfire_limit(misfire).map_or(0, |count| count.default));
     unset(&mut policies.unknown_outcome_policy, POLICIES.unknown_outcome_policy);
     unset(&mut policies.window_policy, POLICIES.window_policy);
-    unset(&mut policies.attempt_timeout, POLICIES.attempt_timeout);
     unset(&mut policies.lease_duration, POLICIES.lease_duration);
     unset(&mut policies.cancel_grace, POLICIES.cancel_grace);
     if let Some(retry) = &mut policies.retry {

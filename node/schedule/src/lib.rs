@@ -51,8 +51,8 @@ pub use dialects::without_dialects;
 pub use mask::Mask;
 pub use reader::{Limits, Reader};
 pub use resources::{
-    HIDDEN, MAIL_ADDRESSES_MAX, is_mail_address, read_calendar, read_channel, read_namespace, read_pause,
-    read_pool,
+    HIDDEN, MAIL_ADDRESSES_MAX, ignores_reminders, is_mail_address, read_calendar, read_channel,
+    read_namespace, read_pause, read_pool,
 };
 pub use signed::{SIGNED_FOLLOW, SIGNED_HTTP, SignedTarget, SignedTargetError};
 pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, requested_host};

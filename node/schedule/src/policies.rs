@@ -28,7 +28,7 @@ impl Reader<'_> {
     pub(crate) fn policies(
         &self,
         given: Option<pb::Policies>,
-        owes: pb::Owes,
+        (owes, target): (pb::Owes, Option<&pb::Target>),
         found: &mut Violations,
     ) -> pb::Policies {
         let mut policies = given.unwrap_or_default();
@@ -61,7 +61,7 @@ impl Reader<'_> {
                 (
                     "attempt_timeout",
                     &mut policies.attempt_timeout,
-                    POLICIES.attempt_timeout,
+                    defaults::attempt_timeout(target),
                     (MILLISECOND, LONG),
                 ),
                 ("lease_duration", &mut policies.lease_duration, lease, (lease_min, HOUR)),

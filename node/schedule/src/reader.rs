@@ -7,7 +7,7 @@ use std::time::Duration;
 use belfry_proto::v1 as pb;
 use belfry_timing::HashSeed;
 
-use crate::time::check_duration;
+use crate::time::{check_duration, span};
 use crate::{Violations, after, defaults, is_one_off, names};
 
 /// The part of a cluster's configuration that declarations are checked against (`limits`).
@@ -75,7 +75,11 @@ impl Reader<'_> {
             None => self.timing(given.timing, found),
         };
         let target = self.target(given.target, found);
-        let policies = Some(self.policies(given.policies, given.liveness.unwrap_or_default().owes(), found));
+        let policies = Some(self.policies(
+            given.policies,
+            (given.liveness.unwrap_or_default().owes(), target.as_ref()),
+            found,
+        ));
         let mut schedule = pb::Schedule {
             timing,
             target,
@@ -147,7 +151,26 @@ impl Reader<'_> {
                 check_duration(format_args!("schedule.{field}"), value, (min, year), found);
             }
         }
+        self.check_alert_precedes_kill(&schedule, found);
         schedule
+    }
+
+    /// Refuses a new `warn_after` that no attempt would reach. A handler can ask for more time.
+    fn check_alert_precedes_kill(&self, schedule: &pb::Schedule, found: &mut Violations) {
+        let [given, stored] = [schedule, self.stored].map(|it| it.liveness.and_then(|it| it.warn_after));
+        let limit = schedule.policies.as_ref().and_then(|it| it.attempt_timeout);
+        let target = schedule.target.as_ref().and_then(|it| it.target.as_ref());
+        if let Some((alert, limit)) = given.map(span).zip(limit.map(span))
+            && given != stored
+            && alert > limit
+            && !matches!(target, Some(pb::target::Target::Handler(_)))
+        {
+            let limit = belfry_timing::format_duration(limit);
+            let why = format_args!(
+                "would come after the attempt is killed at {limit}: shorten it, or raise policies.attempt_timeout"
+            );
+            found.add("schedule.liveness.warn_after", why);
+        }
     }
 
     /// Reads a schedule for a request with `allow_past`: the instant of a one-off may have passed.

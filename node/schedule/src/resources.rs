@@ -118,6 +118,19 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
     }
 }
 
+/// The reason why the `remind` of a channel would remind nobody.
+pub fn ignores_reminders(channel: &pb::Channel) -> Option<&'static str> {
+    match channel.remind.and(channel.receiver.as_ref())? {
+        pb::channel::Receiver::Pagerduty(_) => {
+            Some("has no effect on PagerDuty: use the acknowledgement timeout of its service")
+        }
+        pb::channel::Receiver::Alertmanager(_) => {
+            Some("has no effect on Alertmanager: use the repeat_interval of its route")
+        }
+        _others => None,
+    }
+}
+
 fn is_host_and_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_name = !host.is_empty() && host.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));

@@ -1,6 +1,6 @@
 //! The target of a schedule.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use belfry_proto::v1 as pb;
@@ -62,6 +62,11 @@ impl Reader<'_> {
             TargetKind::Container(container) => check_container(container, found),
             TargetKind::Handler(handler) => self.check_handler(handler, found),
         }
+        let stored =
+            self.stored.target.as_ref().and_then(|it| it.target.as_ref()).map(void_names).unwrap_or_default();
+        for why in void_names(kind).difference(&stored) {
+            found.add(format_args!("{FIELD}.{field}"), why);
+        }
         given
     }
 
@@ -79,6 +84,31 @@ impl Reader<'_> {
         if handler == crate::SIGNED_HTTP {
             found.take("schedule.target.handler.payload", crate::signed::fields(payload));
         }
+    }
+}
+
+/// The reasons why variables or headers of a target would have no effect. Those that are stored already may stay.
+fn void_names(target: &TargetKind) -> BTreeSet<String> {
+    let of_command = |command: &pb::CommandTarget| {
+        let names = command.environment.keys().chain(command.secrets.keys());
+        let spaced = names.filter(|name| name.contains(char::is_whitespace));
+        spaced
+            .map(|name| format!("the name of the variable `{name:.80}` has white space: remove it"))
+            .collect()
+    };
+    let of_request = |request: &pb::HttpTarget| {
+        let mut seen = BTreeSet::new();
+        let names = [&request.headers, &request.secret_headers].into_iter().flat_map(BTreeMap::keys);
+        let twice = names.map(|name| name.to_ascii_lowercase()).filter(|name| !seen.insert(name.clone()));
+        twice
+            .map(|name| format!("has the header `{name:.80}` twice, because case does not count: keep one"))
+            .collect()
+    };
+    match target {
+        TargetKind::Command(command) => of_command(command),
+        TargetKind::Container(container) => container.command.as_ref().map(of_command).unwrap_or_default(),
+        TargetKind::Http(request) => of_request(request),
+        TargetKind::Handler(_) => BTreeSet::new(),
     }
 }
 

@@ -55,6 +55,12 @@ impl Reader<'_> {
             found.add(format_args!("{FIELD}.include"), "is empty: give at least one rule");
             return None;
         }
+        let recurs = stored.is_some_and(|it| !is_by_hand(it) && !it.include.iter().all(is_single));
+        if recurs && timing.include.iter().all(is_single) {
+            let why = "has only single dates, which would end the recurrence: give the recurring rule too, or create a second schedule";
+            found.add(format_args!("{FIELD}.include"), why);
+            return None;
+        }
         let rules = timing.include.len() + timing.exclude.len();
         if rules > COMPOSITION_RULES_MAX {
             found.add(FIELD, CompositionError::TooManyRules { found: rules });

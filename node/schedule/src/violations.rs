@@ -107,7 +107,11 @@ impl Display for Violations {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kept.as_slice() {
             [only] => only.fmt(f),
-            _many => write!(f, "{} fields are not valid", self.count()),
+            // The message travels in a header, twice. The details have the others.
+            [first, second, ..] => {
+                write!(f, "{} fields are not valid, such as {} and {first}", self.count(), second.field)
+            }
+            [] => f.write_str("all fields are valid"),
         }
     }
 }
@@ -146,7 +150,7 @@ mod tests {
             found.add("states", "is none");
         }
         assert_eq!((found.all().len(), found.count()), (VIOLATIONS_MAX, 100_000));
-        assert_eq!(found.to_string(), "100000 fields are not valid");
+        assert_eq!(found.to_string(), "100000 fields are not valid, such as states and states: is none");
         assert!(found.check().is_err());
     }
 

@@ -15,6 +15,7 @@ use belfry_core::owner::Claim;
 use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_schedule::defaults;
 
 use super::all_clear::{self, ExcusedOrOpen};
 use super::archives::LateArchive;
@@ -312,6 +313,8 @@ pub(super) struct SlowRun {
     pub(super) since: UnixMillis,
     pub(super) run: NamedRun,
     pub(super) expected: Duration,
+    /// True if only the default calls it slow, and it holds up no other run.
+    pub(super) can_wait: bool,
 }
 
 /// An UNKNOWN run, which a person has yet to settle.
@@ -374,7 +377,24 @@ impl Suspect {
         let slow = judgement.get(Fault::Slow).and_then(|slow| {
             let run = state.run(slow.run?)?;
             let expected = schedule.definition.liveness.warn_after.unwrap_or_default();
-            Some(SlowRun { since: slow.at, run: named_run(schedule, run), expected })
+            let policies = &schedule.definition.policies;
+            let is_default = expected == defaults::WARN_AFTER
+                && defaults::POLICIES.attempt_timeout.map(belfry_schedule::span)
+                    == Some(policies.attempt_timeout);
+            // A later instant waits, or was skipped. With a fixed delay there is none until the run ends.
+            let holds_up = schedule.watermark > run.nominal_at.max(run.created_at)
+                || (schedule.next_fire_at.is_none()
+                    && schedule.definition.timing.rules.fixed_delay.is_some())
+                || state.open_runs(schedule.id).any(|other| !matches!(other.state, RunState::Running(_)))
+                || state
+                    .schedule_named(&schedule.key.declared())
+                    .is_some_and(|it| state.dependents(it.id).next().is_some());
+            Some(SlowRun {
+                since: slow.at,
+                run: named_run(schedule, run),
+                expected,
+                can_wait: is_default && !holds_up,
+            })
         });
         let pause = schedule.pause.as_ref().filter(|pause| pause.holds(now));
         // The report counts overdue runs also where alerts are turned off.

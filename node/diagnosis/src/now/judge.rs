@@ -103,7 +103,7 @@ pub(super) enum Problem {
     /// A run with a deadline was skipped. A person has excused the upstream work, so this can wait.
     Skipped { schedule: String },
     /// A run takes longer than `expected`.
-    Slow { schedule: String, expected: Duration },
+    Slow { schedule: String, expected: Duration, can_wait: bool },
     /// A node does not answer.
     NodeAway {
         node: u64,
@@ -341,7 +341,9 @@ impl Problem {
             Problem::NodeAway { is_led, .. } => *is_led,
             Problem::Cluster(cluster) => cluster.can_wait(),
             Problem::Skipped { .. } => true,
-            Problem::OwedWork { can_wait, .. } | Problem::Stale { can_wait, .. } => *can_wait,
+            Problem::OwedWork { can_wait, .. }
+            | Problem::Stale { can_wait, .. }
+            | Problem::Slow { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
         }
     }
@@ -610,7 +612,8 @@ fn of_tokens(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>
 
 fn slow(suspect: &Suspect) -> Option<Symptom> {
     let slow = suspect.slow.as_ref()?;
-    let problem = Problem::Slow { schedule: suspect.name.clone(), expected: slow.expected };
+    let problem =
+        Problem::Slow { schedule: suspect.name.clone(), expected: slow.expected, can_wait: slow.can_wait };
     Some((problem, Some(slow.run.clone()), slow.since))
 }
 

@@ -57,7 +57,7 @@ pub use self::facts::{
 };
 pub use self::findings::{Finding, Findings, findings};
 pub(crate) use self::findings::{cause_of, family};
-pub use self::health::add_health;
+pub use self::health::{NextRun, add_health};
 pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::main_concern;
 pub use self::judge::{GRACE, concerns};
@@ -89,7 +89,8 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let owing_count = reported().count() as u64;
     let is_late = facts.is_behind || facts.suspects.iter().any(|suspect| suspect.is_late);
     let asks = facts.suspects.iter().any(|suspect| suspect.undecided.is_some());
-    let all_clear = urgent == 0 && unjudged.is_empty() && owing_count == 0 && !is_late && !asks;
+    let is_spoilt = problems.iter().any(|(problem, _)| crate::report::spoils_runs(problem.cause()));
+    let all_clear = urgent == 0 && !is_spoilt && unjudged.is_empty() && owing_count == 0 && !is_late && !asks;
 
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.owed.is_none()).collect();
     past.sort_by_key(|(_, owed)| Reverse(owed.last));
@@ -101,6 +102,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let headline = match urgent - explained - repairing {
         0 if repairing > 0 => "A repair is under way".to_owned(),
         0 if unjudged.is_empty() && asks => "A question needs your answer".to_owned(),
+        0 if unjudged.is_empty() && is_spoilt => "Something needs attention soon".to_owned(),
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "problem needs", "problems need")),

@@ -196,7 +196,8 @@ fn attention_1_a_schedule_is_named_under_its_main_cause() {
         lines(&facts(vec![behind.clone()])),
         ["OVERDUE \"namespaces/ops/schedules/a\" 1: ops/a has not begun in time: an earlier run is not over"]
     );
-    behind.slow = Some(SlowRun { since: ago(3), run: run("a"), expected: Duration::from_secs(600) });
+    behind.slow =
+        Some(SlowRun { since: ago(3), run: run("a"), expected: Duration::from_secs(600), can_wait: false });
     assert_eq!(
         lines(&facts(vec![behind])),
         ["SLOW \"namespaces/ops/schedules/a\" 1: ops/a has been running for longer than 10m"]
@@ -638,7 +639,7 @@ fn not_done(name: &str, end: UnixMillis, steps: Vec<pb::Step>) -> Suspect {
 #[test]
 fn attention_3_sentence_output_and_step_have_one_subject() {
     let slow = |name: &str| {
-        let slow = SlowRun { since: NOW, run: run(name), expected: Duration::from_secs(1) };
+        let slow = SlowRun { since: NOW, run: run(name), expected: Duration::from_secs(1), can_wait: false };
         Suspect { slow: Some(slow), ..suspect(name) }
     };
     let running = not_done("v@a", NOW, crate::steps::for_running(&run("v@a").1));
@@ -715,7 +716,7 @@ fn health_1_a_schedule_has_the_states_of_its_cards() {
         let name = format!("namespaces/ops/schedules/{name}");
         let mut schedule = pb::Schedule { name, status: Some(Default::default()), ..Default::default() };
         change(&mut schedule);
-        add_health(&facts, [&mut schedule]);
+        add_health(&facts, [(&mut schedule, super::NextRun::default())]);
         let all = schedule.status.unwrap().words.unwrap().health;
         all.iter().map(|it| format!("{} {}", it.text, it.tone().as_str_name())).collect::<Vec<_>>().join(", ")
     };

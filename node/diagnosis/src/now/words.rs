@@ -144,7 +144,7 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
                 short(schedule)
             )
         }
-        Problem::Slow { schedule, expected } => {
+        Problem::Slow { schedule, expected, .. } => {
             let expected = belfry_timing::format_duration(*expected);
             format!("{} has been running for longer than {expected}", short(schedule))
         }
@@ -454,7 +454,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
             ),
             steps::advice(
                 "Or add the days by hand",
-                format!("belfry calendar set {} --add-day DAY --until DATE", short(calendar)),
+                format!("belfry calendar set {} --day DAY --until DATE", short(calendar)),
             ),
         ],
         Problem::TokenExpiring { account, .. } => {

@@ -120,7 +120,7 @@ const READ: &str = "it was read when the definition was made";
 
 /// Finds the rules of a schedule by which the cluster decides.
 fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definition, CodecError> {
-    let chain = chain_of(&schedule)?;
+    let (chain, warn_after) = (chain_of(&schedule)?, belfry_schedule::defaults::warn_after(&schedule));
     let each = each_of(&mut schedule, &declaration)?;
     let timing = required(schedule.timing, "Schedule", "timing")?;
     let timing = timing_of(timing, part(&declaration.bytes, TIMING));
@@ -149,7 +149,7 @@ fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definit
             start_grace: liveness.start_grace.map(span),
             success_within: liveness.success_within.map(span),
             disabled: liveness.disabled,
-            warn_after: liveness.warn_after.map(span),
+            warn_after,
             done_within: liveness.done_within.map(span),
             owes: match known("owes", liveness.owes)? {
                 // The imports of feature level 10 could not state the meaning of their sources.

@@ -24,14 +24,17 @@ pub fn of_level_5(schedule: &pb::Schedule) -> Arc<Definition> {
     Arc::new(level_5::read(level_5::encode(schedule).encode_to_vec().into()).unwrap())
 }
 
-/// A schedule in normal form, with the defaults of everything that has one.
+/// A schedule in normal form, with the core's time limit of an hour, and the defaults of everything else.
 pub fn schedule(rules: Vec<Rule>) -> pb::Schedule {
     let include = rules.into_iter().map(|rule| pb::Rule { rule: Some(rule) }).collect();
     let handler = pb::HandlerTarget { handler: "h".into(), ..Default::default() };
     pb::Schedule {
         timing: Some(pb::Timing { include, time_zone: "UTC".into(), ..Default::default() }),
         target: Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) }),
-        policies: Some(defaults::POLICIES),
+        policies: Some(pb::Policies {
+            attempt_timeout: Some(belfry_schedule::duration(std::time::Duration::from_secs(3600))),
+            ..defaults::POLICIES
+        }),
         pool: defaults::POOL.into(),
         priority: defaults::PRIORITY,
         completion_action: pb::CompletionAction::Keep.into(),

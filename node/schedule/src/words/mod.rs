@@ -52,7 +52,7 @@ pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
         ("Missed", policies::misfire(&own)),
         ("Failed", policies::failure(&own)),
         ("Unknown", policies::unknown_outcome(&own)),
-        ("Limits", policies::limits(&own)),
+        ("Limits", policies::limits(&own, schedule.target.as_ref())),
         ("Window", policies::window(&own)),
         ("Life", life(schedule)),
         ("History", policies::history(&schedule.history.unwrap_or_default())),

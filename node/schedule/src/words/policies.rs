@@ -68,14 +68,14 @@ pub fn window(policies: &pb::Policies) -> String {
 }
 
 /// The time limits of a run.
-pub fn limits(policies: &pb::Policies) -> String {
+pub fn limits(policies: &pb::Policies, target: Option<&pb::Target>) -> String {
     let begin = match &policies.start_deadline {
         Some(deadline) => format!("begins within {} or expires", duration(deadline)),
         None => format!("begins however late{MARK}"),
     };
     format!(
         "{begin}; ends within {}; its executor may be silent for {}; killed {} after a cancel",
-        duration_or(policies.attempt_timeout, POLICIES.attempt_timeout),
+        duration_or(policies.attempt_timeout, defaults::attempt_timeout(target)),
         duration_or(policies.lease_duration, POLICIES.lease_duration),
         duration_or(policies.cancel_grace, POLICIES.cancel_grace),
     )
@@ -168,7 +168,8 @@ mod tests {
     }
 
     fn words(policies: &pb::Policies) -> [String; 6] {
-        [overlap, misfire, unknown_outcome, limits, failure, window].map(|in_words| in_words(policies))
+        [overlap, misfire, unknown_outcome, |it: &pb::Policies| limits(it, None), failure, window]
+            .map(|in_words| in_words(policies))
     }
 
     #[test]

@@ -102,7 +102,10 @@ fn fields_of_messages_can_be_changed_by_themselves() {
     assert_eq!(merged, expected);
     // A masked field that is not given takes its default.
     let cleared = mask(&["policies.attempt_timeout"]).merged(&other, &pb::Schedule::default());
-    assert_eq!(read(cleared).unwrap().policies.unwrap().attempt_timeout, defaults::POLICIES.attempt_timeout);
+    assert_eq!(
+        read(cleared).unwrap().policies.unwrap().attempt_timeout,
+        defaults::attempt_timeout(other.target.as_ref())
+    );
 }
 
 #[test]

@@ -149,3 +149,28 @@ fn labels_pools_and_descriptions_have_limits() {
         assert_eq!(problems(wrong).lines().count(), 1);
     }
 }
+
+fn with_request(headers: &[&str]) -> pb::Schedule {
+    let headers = headers.iter().map(|name| ((*name).to_owned(), "1".to_owned())).collect();
+    let request = pb::HttpTarget { url: "http://a.example".into(), headers, ..Default::default() };
+    pb::Schedule { target: Some(pb::Target { target: Some(pb::target::Target::Http(request)) }), ..hourly() }
+}
+
+#[test]
+fn only_a_plain_request_is_killed_after_an_hour_and_other_runs_are_reported_then() {
+    for (given, limit, alert) in [(hourly(), 30 * 86_400, Some(3600)), (with_request(&[]), 3600, None)] {
+        let normal = read(given).unwrap();
+        assert_eq!(normal.policies.as_ref().unwrap().attempt_timeout.unwrap().seconds, limit);
+        assert_eq!(defaults::warn_after(&normal).map(|it| it.as_secs()), alert);
+        let mut brief = normal.clone();
+        defaults::leave_out(&mut brief);
+        assert_eq!((brief.policies.is_none(), read(brief)), (true, Ok(normal)));
+    }
+}
+
+#[test]
+fn a_header_in_two_cases_is_refused_unless_it_is_stored_already() {
+    let twice = || with_request(&["X-Version", "x-version"]);
+    assert!(problems(twice()).contains("has the header `x-version` twice"));
+    assert!(read_at(NOW, &twice(), with_request(&["X-Version", "x-version", "Accept"])).is_ok());
+}

@@ -107,11 +107,17 @@ impl Api {
             while ids.len() < STEPS_PER_SLICE
                 && let Some(schedule) = rest.next()
             {
+                let mut next = now::NextRun::default();
                 if let Ok(key) = names::parse_schedule(&schedule.name, usize::MAX) {
-                    ids.extend(self.0.replica.read(|state| with_items(state, &key)).unwrap_or_default());
+                    self.0.replica.read(|state| {
+                        ids.extend(with_items(state, &key).unwrap_or_default());
+                        if let Some(stored) = state.schedule_named(&key) {
+                            next = now::NextRun::of(state, stored, self.0.clock.now());
+                        }
+                    });
                     namespaces.insert(key.namespace.to_string());
                 }
-                part.push(schedule);
+                part.push((schedule, next));
             }
             let is_about = |schedule: &Schedule| ids.contains(&schedule.id);
             let question =

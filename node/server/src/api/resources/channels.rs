@@ -206,6 +206,13 @@ impl Api {
                     "cannot be changed: delete the channel, and create it again",
                 );
             }
+            if let Some(why) = belfry_schedule::ignores_reminders(given)
+                && stored.map(channels::shown).is_none_or(|it| {
+                    it.remind != given.remind || belfry_schedule::ignores_reminders(&it).is_none()
+                })
+            {
+                found.add("channel.remind", why);
+            }
             channels::opened(&channel, keys)
                 .iter()
                 .for_each(|opened| self.0.notifier.check(opened, &mut found));

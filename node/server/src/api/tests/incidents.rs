@@ -173,7 +173,7 @@ async fn alike_2_one_status_from_two_hosts_is_two_causes() {
     let leases = hand.begin(&grants).await;
     hand.fail(&leases, "status 503 Service Unavailable").await;
     let counts: Vec<_> = night.concerns().await.concerns.iter().map(|it| it.schedule_count).collect();
-    assert_eq!((counts, kinds(&night.listen().await)), (vec![2, 1], vec![Kind::Opened]));
+    assert_eq!((counts, kinds(&night.listen().await)), (vec![2, 1], vec![Kind::Opened; 2]));
     night.site.alone.stop().await;
 }
 
@@ -385,5 +385,42 @@ async fn stale_items_get_one_command_and_the_run_behind_them_is_redone_once() {
     }
     assert_eq!(redone.iter().filter(|it| *it == "close").count(), 2, "{redone:?}");
     night.hear_one(Kind::Resolved).await;
+    night.site.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_long_run_is_reported_after_an_hour_and_is_urgent_once_it_holds_up_another() {
+    let unlimited = pb::Schedule { policies: None, ..declared("load", "0 1,5 * * *", &[], None) };
+    let mut night = Night::with(vec![unlimited]).await;
+    night.site.at(0, 1, 0).await;
+    night.site.begin(1).await;
+    for (hour, minute, expected) in [(1, 59, None), (2, 1, Some(true)), (5, 1, Some(false))] {
+        night.site.at(0, hour, minute).await;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let concerns = night.concerns().await.concerns;
+        let slow = concerns.iter().find(|it| it.cause() == Cause::Slow);
+        assert_eq!(slow.map(|it| it.can_wait), expected, "{hour}:{minute}: {concerns:?}");
+        assert!(slow.is_none_or(|it| it.steps.iter().any(|step| step.command.contains("run cancel"))));
+    }
+    night.site.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn the_coverage_does_not_call_a_merged_period_simply_done_or_not_begun() {
+    let mut night = Night::with(vec![declared("invoice", "0 * * * *", &[], None)]).await;
+    night.site.at(0, 3, 30).await;
+    night.site.work(1, 1).await;
+    let name = format!("{TEAM}/schedules/invoice");
+    let notes = async || {
+        let request = pb::GetCoverageRequest { name: name.clone(), ..Default::default() };
+        let coverage = night.site.alone.schedules().get_coverage(request).await.unwrap().into_inner();
+        coverage.periods.into_iter().map(|it| it.text).collect::<Vec<_>>().join("; ")
+    };
+    assert!(notes().await.contains("done only if the job reads its window"), "{}", notes().await);
+    let schedule = Some(owing_each(declared("invoice", "0 * * * *", &[], None)));
+    let update_mask = Some(prost_types::FieldMask { paths: vec!["liveness.owes".into()] });
+    let request = pb::UpdateScheduleRequest { schedule, update_mask, ..Default::default() };
+    night.site.alone.schedules().update_schedule(request).await.unwrap();
+    assert!(notes().await.contains("may be done"), "{}", notes().await);
     night.site.alone.stop().await;
 }

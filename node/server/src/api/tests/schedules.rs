@@ -218,7 +218,7 @@ async fn error_4_requests_full_of_faults_get_a_readable_answer() {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     let refused = alone.schedules().update_schedule(masked(schedule(), &paths)).await.unwrap_err();
     assert_eq!(told(&refused), invalid);
-    assert_eq!(refused.message(), "20000 fields are not valid");
+    assert!(refused.message().starts_with("20000 fields are not valid, such as "), "{}", refused.message());
 
     let states = vec![99; 100_000];
     let request = pb::ListRunsRequest { parent: NAME.into(), states, ..Default::default() };

@@ -8,7 +8,6 @@ import example.belfry.ScheduleSpec;
 import java.lang.reflect.Method;
 import java.lang.reflect.UndeclaredThrowableException;
 import java.nio.charset.StandardCharsets;
-import java.time.Duration;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
@@ -20,12 +19,6 @@ import org.springframework.scheduling.support.ScheduledMethodRunnable;
 /** A method of one bean, with the schedule that Belfry keeps for it. */
 record ScheduledMethod(
     String name, Object bean, Method method, MethodTiming timing, ScheduleSpec spec) {
-  /** Spring has no time limit, and this is the longest one that Belfry has. */
-  private static final Duration NO_TIMEOUT = Duration.ofDays(30);
-
-  /** Belfry's default timeout serves as the limit for a warning. */
-  private static final Duration WARN_AFTER = Duration.ofHours(1);
-
   /** The protocol sets this limit for the name of a handler. */
   private static final int NAME_LENGTH_MAX = 128;
 
@@ -33,12 +26,7 @@ record ScheduledMethod(
       MethodTiming timing, BelfrySchedule settings, UnaryOperator<String> resolve) {
     ScheduleSpec spec = timing.spec();
     String timeout = resolve.apply(settings.timeout());
-    if (timeout.isEmpty()) {
-      var warnAfter =
-          com.google.protobuf.Duration.newBuilder().setSeconds(WARN_AFTER.toSeconds()).build();
-      spec =
-          spec.timeout(NO_TIMEOUT).customize(it -> it.getLivenessBuilder().setWarnAfter(warnAfter));
-    } else {
+    if (!timeout.isEmpty()) {
       spec = spec.timeout(DurationStyle.detectAndParse(timeout));
     }
     String formerly = resolve.apply(settings.formerly());
