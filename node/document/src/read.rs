@@ -31,7 +31,7 @@ const PATHS_MAX: usize = 1 << 17;
 ///
 /// | | `File` | `Rest` |
 /// |---|---|---|
-/// | a time without a zone | in the `time_zone` beside it | UTC |
+/// | a time without a zone | in the `time_zone` beside it | refused |
 /// | fields that only nodes set | ignored | read: an `etag` is a precondition |
 /// | the command of a container | its fields stand beside `image` | under `command` |
 /// | `""` as a time or as the value of an enum | left out | an error |
@@ -56,8 +56,6 @@ pub struct Reader {
     path: String,
     /// The mistakes so far. The path of the document itself is empty.
     pub found: Violations,
-    /// The path and the text of each time that does not end with `Z`.
-    pub local_times: Vec<(String, String)>,
 }
 
 /// A field as a document names it.
@@ -72,7 +70,7 @@ struct Named {
 impl Reader {
     /// Creates a reader for one document.
     pub fn new(dialect: Dialect) -> Self {
-        Self { dialect, path: String::new(), found: Violations::default(), local_times: Vec::new() }
+        Self { dialect, path: String::new(), found: Violations::default() }
     }
 
     /// Reads one string of a document. It is empty unless it is given.
@@ -335,13 +333,13 @@ impl Reader {
         };
         let at = match parse_time(text, zone) {
             Err(TimeError::Malformed { text }) if !self.is_file() => self.refuse(format_args!(
-                "`{text}` is not a time: write `2026-11-23T02:00:00Z` or `2026-11-23T03:00:00+01:00`; a time without a zone is UTC"
+                "`{text}` is not a time: write `2026-11-23T02:00:00Z` or `2026-11-23T03:00:00+01:00`"
             )),
+            Ok(_) if !self.is_file() && belfry_timing::is_local_time(text) => {
+                self.refuse(format_args!("`{text}` has no offset: add Z for UTC, or one such as +02:00"))
+            }
             parsed => self.take(parsed),
         }?;
-        if !text.ends_with(['Z', 'z']) {
-            self.local_times.push((self.path.clone(), text.clone()));
-        }
         Some(belfry_schedule::timestamp(at))
     }
 

@@ -74,7 +74,7 @@ fn the_dialects_differ_as_their_table_says() {
     let nested = container(json!({ "command": { "shell": "x" } }));
     let (no_member, policies) = (json!({ "target": {} }), json!({ "policies": {} }));
     for (given, file, rest) in [
-        (timing("2027-07-01T09:00"), Ok(timing("2027-07-01T07:00:00Z")), Ok(timing("2027-07-01T09:00:00Z"))),
+        (timing("2027-07-01T09:00"), Ok(timing("2027-07-01T07:00:00Z")), Err("has no offset")),
         (json!({ "priority": 3.0 }), Ok(json!({ "priority": 3 })), Ok(json!({ "priority": 3 }))),
         (json!({ "priority": 3.5 }), Err("must be a whole number"), Err("must be a whole number")),
         (json!({ "etag": "7" }), Ok(json!({})), Ok(json!({ "etag": "7" }))),

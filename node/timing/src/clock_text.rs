@@ -62,6 +62,11 @@ pub fn parse_time(text: &str, zone: &TimeZone) -> Result<i64, TimeError> {
     Ok(seconds * 1000 + i64::from(written.millis))
 }
 
+/// Reports whether a text is a time without an offset, which only a zone makes an instant.
+pub fn is_local_time(text: &str) -> bool {
+    Written::read(text).is_ok_and(|written| written.offset.is_none())
+}
+
 /// Reads a civil time, to the second, as seconds since 1970-01-01T00:00:00 on the wall.
 pub(crate) fn parse_civil(text: &str) -> Result<i64, TimeError> {
     match Written::read(text)? {

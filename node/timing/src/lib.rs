@@ -65,7 +65,7 @@ pub use self::{
         CALENDAR_RULE_BYTES_MAX, CALENDAR_TIMES_MAX, CalendarField, CalendarRule, CalendarRuleError,
         TimeOfDay, Weekday, WeekdayRule,
     },
-    clock_text::{TimeError, format_clock, format_local, format_time, parse_time},
+    clock_text::{TimeError, format_clock, format_local, format_time, is_local_time, parse_time},
     composition::{
         COMPOSITION_CALENDARS_MAX, COMPOSITION_RULES_MAX, CalendarMode, CalendarUse, ChangedFires,
         Comparison, Composition, CompositionError, SEARCH_QUESTIONS_MAX,

@@ -134,7 +134,7 @@ fn message(
     for (field, text) in &pairs {
         read::put(&mut object, &input, field, text)?;
     }
-    let mut warnings = Warnings::of(rule, &object);
+    let warnings = Warnings::of(rule, &object);
     for (field, text) in &captured {
         // The body may have the last part of the name. Another name is refused: the body was meant for another resource.
         if let Some((resource, name)) = field.split_once('.')
@@ -163,9 +163,7 @@ fn message(
     {
         object.insert("start_revision".to_owned(), last.into());
     }
-    let (message, times) = read::message(object, &input)?;
-    warnings.times = times;
-    Ok((message, conditions, warnings))
+    Ok((read::message(object, &input)?, conditions, warnings))
 }
 
 fn no_rule(none: &NoRule) -> Response<Body> {

@@ -206,5 +206,5 @@ fn etags(headers: &HeaderMap, own: &str) -> Result<Vec<String>, Refused> {
 fn encoded(rule: &Rule, field: &str, etag: &str) -> Result<Bytes, Violations> {
     let (mut request, input) = (Map::new(), rule.method.input());
     read::put(&mut request, &input, field, etag)?;
-    Ok(read::message(request, &input)?.0)
+    read::message(request, &input)
 }

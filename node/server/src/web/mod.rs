@@ -32,7 +32,6 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod warnings;
-mod zones;
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};

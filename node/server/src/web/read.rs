@@ -9,19 +9,14 @@ use prost_reflect::{Kind, MessageDescriptor};
 use serde::Deserialize as _;
 use serde_json::{Map, Value};
 
-use super::zones::LocalTimes;
-
 /// Reads an object as a message, and encodes it.
-pub(super) fn message(
-    object: Map<String, Value>,
-    of: &MessageDescriptor,
-) -> Result<(Bytes, LocalTimes), Violations> {
+pub(super) fn message(object: Map<String, Value>, of: &MessageDescriptor) -> Result<Bytes, Violations> {
     let request =
         serde_yaml_ng::Value::deserialize(Value::Object(object)).expect("YAML has all values of JSON");
     let mut reader = Reader::new(Dialect::Rest);
     let message = reader.dynamic(&request, Shape::of(of), &TimeZone::utc(), &[]);
     reader.found.check()?;
-    Ok((message.encode_to_vec().into(), LocalTimes::of(&request, reader.local_times)))
+    Ok(message.encode_to_vec().into())
 }
 
 /// Puts a text from a path or a query into the object that becomes a message. Dots lead into messages, and a name that

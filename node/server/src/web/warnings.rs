@@ -1,10 +1,10 @@
-//! The warnings of a call that succeeds: about ignored fields and headers, and about times without a zone.
+//! The warnings of a call that succeeds: about ignored fields and headers.
 //!
 //! - WARNING-1: each warning is a header `Belfry-Warning`. Those about fields are also in the `warnings` of a schedule
 //!   or a preview. They are not stored.
 //! - WARNING-2: the headers have a bounded size, because proxies refuse an answer whose head is large.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use http::{HeaderMap, HeaderValue};
 use prost_reflect::MessageDescriptor;
@@ -13,7 +13,6 @@ use serde_json::{Map, Value};
 use super::ignored::Ignored;
 use super::rules::{BodyOf, Rule};
 use super::spelling::message_in;
-use super::zones::LocalTimes;
 
 /// Bytes of the warnings in the head of an answer. nginx takes 4 KiB for the whole head.
 const HEADER_BYTES_MAX: usize = 2000;
@@ -22,7 +21,6 @@ const HEADER_BYTES_MAX: usize = 2000;
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     ignored: BTreeMap<usize, Ignored>,
-    pub(super) times: LocalTimes,
 }
 
 impl Warnings {
@@ -46,25 +44,22 @@ impl Warnings {
                 (None, BodyOf::Request | BodyOf::Nothing) => [(0, Ignored::of(request, &input, ""))].into(),
             };
         ignored.retain(|_, ignored| !ignored.is_empty());
-        Self { ignored, times: LocalTimes::default() }
+        Self { ignored }
     }
 
     /// The warnings of an item, given its answer.
     pub(super) fn of_item(&self, index: usize, answer: &Value) -> Vec<String> {
-        let mut warnings = self.ignored.get(&index).map_or_else(Vec::new, |ignored| ignored.warnings(answer));
-        warnings.extend(self.times.warnings(index, answer["timing"]["time_zone"].as_str()));
-        warnings
+        self.ignored.get(&index).map_or_else(Vec::new, |ignored| ignored.warnings(answer))
     }
 
     /// Adds the warnings to the JSON of an answer of type `of`, and returns them (WARNING-1).
     pub(super) fn add_to(&self, json: &mut Vec<u8>, of: &MessageDescriptor) -> Vec<String> {
-        let items: BTreeSet<usize> = self.ignored.keys().copied().chain(self.times.items()).collect();
-        if items.is_empty() {
+        if self.ignored.is_empty() {
             return Vec::new();
         }
         let mut answer: Value = serde_json::from_slice(json).expect("the writer made this JSON");
         let mut all = Vec::new();
-        for index in items {
+        for &index in self.ignored.keys() {
             let (pointer, prefix) = match of.name() {
                 "BatchSchedulesResponse" => {
                     (format!("/results/{index}/schedule"), format!("requests[{index}]: "))

@@ -66,62 +66,17 @@ async fn a_patch_turns_a_cron_rule_that_looks_like_quartz_into_one() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_time_without_a_zone_is_utc_and_the_answer_warns() {
+async fn a_time_without_an_offset_is_refused() {
     let site = Site::start().await;
-    let timing = |at: &str, zone: &str| json!({ "include": [{ "at_time": at }], "time_zone": zone });
-    let schedule = |at: &str, zone: &str| json!({ "timing": timing(at, zone), "target": yearly()["target"] });
-    let (local, berlin) = ("2097-07-01T09:00", "Europe/Berlin");
-    let warns = |warnings: &Value, field: &str| {
-        let expected = format!(
-            "{field} `{local}` has no zone and was read as UTC: write 2097-07-01T07:00:00Z if you mean Europe/Berlin time"
-        );
-        warnings.as_array().is_some_and(|warnings| warnings.contains(&expected.into()))
+    let create = async |at: &str| {
+        let timing = json!({ "include": [{ "at_time": at }], "time_zone": "Europe/Berlin" });
+        let schedule = json!({ "timing": timing, "target": yearly()["target"] });
+        site.post("/v1/namespaces/default/schedules?schedule_id=a", schedule).await
     };
-    let at_time = "timing.include[0].at_time";
-    for query in ["schedule_id=a&validate_only=true", "schedule_id=a"] {
-        let path = format!("/v1/namespaces/default/schedules?{query}");
-        let made = site.post(&path, schedule(local, berlin)).await.json(StatusCode::OK);
-        assert_eq!(made["timing"]["include"][0]["at_time"], "2097-07-01T09:00:00Z");
-        assert!(warns(&made["status"]["warnings"], at_time), "{made}");
-    }
-
-    // The zone is that of the stored schedule.
-    let path = "/v1/namespaces/default/schedules/a";
-    let patch = json!({ "timing": { "start_time": local } }).to_string();
-    let patched = site.send(site.request(Method::PATCH, path), patch).await.json(StatusCode::OK);
-    assert!(warns(&patched["status"]["warnings"], "timing.start_time"), "{patched}");
-    assert_eq!(site.get(path).await.json(StatusCode::OK)["status"]["warnings"], Value::Null);
-
-    let items = [
-        ("b", schedule(local, "UTC")),
-        ("a", schedule(local, berlin)),
-        ("c", schedule("2097-07-01T09:00:00+02:00", berlin)),
-        ("d", schedule(local, berlin)),
-    ];
-    let requests = items.map(
-        |(id, schedule)| json!({ "parent": "namespaces/default", "schedule_id": id, "schedule": schedule }),
-    );
-    let batch =
-        site.post("/v1/schedules:batchCreate", json!({ "requests": requests })).await.json(StatusCode::OK);
-    let warnings = |index: usize| &batch["results"][index]["schedule"]["status"]["warnings"];
-    assert!(warnings(0).is_null() && warnings(2).is_null() && warns(warnings(3), at_time), "{batch}");
-    assert_eq!(batch["results"][1]["error"]["status"], "ALREADY_EXISTS");
-
-    let preview =
-        site.post("/v1/namespaces/default:previewTiming", json!({ "timing": timing(local, berlin) })).await;
-    assert!(warns(&preview.json(StatusCode::OK)["warnings"], at_time), "{}", preview.text);
-
-    // The answer for a backfill does not show the zone of its schedule.
-    let range =
-        json!({ "start_time": "2025-01-01T00:00", "end_time": "2025-02-01T00:00:00+09:00", "reason": "r" });
-    site.create("tick").await;
-    let backfill = site.post("/v1/namespaces/default/schedules/tick/backfills", range).await;
-    let expected = "backfill.start_time `2025-01-01T00:00` has no zone and was read as UTC: add Z, or an offset such as +02:00";
-    assert_eq!(backfill.warnings(), [expected]);
-    let wrong =
-        site.post("/v1/namespaces/default:previewTiming", json!({ "timing": timing("noon", berlin) })).await;
-    let message = wrong.error(StatusCode::BAD_REQUEST)["message"].to_string();
-    assert!(message.contains("a time without a zone is UTC"), "{message}");
+    let message = create("2097-07-01T09:00").await.error(StatusCode::BAD_REQUEST)["message"].to_string();
+    assert!(message.contains("timing.include[0].at_time: `2097-07-01T09:00` has no offset"), "{message}");
+    let made = create("2097-07-01T09:00:00+02:00").await.json(StatusCode::OK);
+    assert_eq!(made["timing"]["include"][0]["at_time"], "2097-07-01T07:00:00Z");
     site.node.stop().await;
 }
 

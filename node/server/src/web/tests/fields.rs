@@ -15,12 +15,11 @@ const TICK: &str = "/v1/namespaces/default/schedules/tick";
 async fn camel_case_is_taken_in_bodies_queries_and_masks() {
     let site = Site::start().await;
     let schedule = json!({
-        "timing": { "include": [{ "atTime": "2097-07-01T09:00" }], "timeZone": "Europe/Berlin" },
+        "timing": { "include": [{ "atTime": "2097-07-01T09:00:00Z" }], "timeZone": "Europe/Berlin" },
         "target": { "command": { "shell": "x", "stdinBase64": "/w==", "environment": { "workingDirectory": "a" } } },
         "executorLabels": { "timeZone": "b" },
     });
     let made = site.post(&format!("{SCHEDULES}?scheduleId=tick"), schedule).await;
-    assert!(made.warnings()[0].starts_with("timing.include[0].at_time "), "{:?}", made.warnings());
     let made = made.json(StatusCode::OK);
     let command = json!({ "shell": "x", "stdin_base64": "/w==", "environment": { "workingDirectory": "a" } });
     assert_eq!(
