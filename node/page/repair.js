@@ -32,9 +32,9 @@ const TRIES_MAX = 30;
 
 /** The verdicts on an UNKNOWN run. @type {Choice[]} */
 export const OUTCOMES = [
-  ["SUCCEEDED", "It ran", "The work is done"],
-  ["FAILED", "It failed", "It began, but failed"],
-  ["DID_NOT_RUN", "It did not run", "It did nothing at all"],
+  ["SUCCEEDED", "Done", "All its work is done"],
+  ["FAILED", "Partly done", "It began, and did not finish its work"],
+  ["DID_NOT_RUN", "Not done at all", "It did nothing"],
 ];
 /** PLAN-2 @type {Choice} */
 const LATER = ["", "Decide later", "Repair only the rest"];

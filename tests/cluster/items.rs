@@ -21,13 +21,13 @@ async fn commands_get_their_items_and_documents_keep_one_schedule() {
     let exported = cli(&cluster, "export").await.ok().unwrap();
     assert!(!exported.contains("vacuum@"), "{exported}");
     std::fs::write(&file, &exported).unwrap();
-    cli(&cluster, "schedule set vacuum --each a,c").await.ok().unwrap();
+    cli(&cluster, "schedule set vacuum --each none,a,c").await.ok().unwrap();
     let client = cluster.client().unwrap();
     let run = client.trigger("vacuum").wait(PATIENCE).await.unwrap();
     assert_eq!((run.has_succeeded(), run.item()), (true, Some("c")));
     cli(&cluster, &format!("apply -f {} --prune -l team=db --yes", file.display())).await.ok().unwrap();
     until(&cluster, "schedule list vacuum@", "vacuum@b").await;
-    cli(&cluster, "schedule set vacuum --each a,c").await.ok().unwrap();
+    cli(&cluster, "schedule set vacuum --each none,a,c").await.ok().unwrap();
     assert!(!cli(&cluster, "schedule list vacuum@").await.ok().unwrap().contains("vacuum@b"));
 
     let range = "--from 2020-06-01T00:00:00Z --to 2021-06-01T00:00:00Z";

@@ -33,10 +33,11 @@ const COMMIT: &str = env!("BELFRY_BUILT_FROM");
 
 fn main() -> ExitCode {
     belfry_server::release::set_commit(COMMIT);
-    let parsed = matches().and_then(|matches| {
-        slips::warnings(&matches).into_iter().for_each(output::warning);
-        args::Cli::read(&matches)
-    });
+    let parsed =
+        matches().and_then(|matches| match slips::slip(&matches, &Vec::from_iter(std::env::args_os())) {
+            Some(why) => Err(clap::Error::raw(ErrorKind::ArgumentConflict, why)),
+            None => args::Cli::read(&matches),
+        });
     let cli = match parsed {
         Ok(cli) => cli,
         Err(refusal) => return refused(&refusal),

@@ -1,6 +1,9 @@
 //! Flags that do less than a person would think, and commands that people try and Belfry does not have.
 //!
-//! - FLAG-1: no flag is ignored unsaid. It gets a warning and no refusal, because released scripts may have it.
+//! - FLAG-1: a flag that would do less than it seems to say is refused.
+
+use std::ffi::OsString;
+use std::time::Duration;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
@@ -17,8 +20,8 @@ const GUESSES: [(&[&str], &str); 6] = [
 /// The flags whose values are usually minutes or hours.
 const LIMITS: [&str; 6] =
     ["every", "attempt_timeout", "start_deadline", "keep_for", "success_within", "done_within"];
-/// The flags that take one `KEY=VALUE` each.
-const PAIRS: [&str; 3] = ["labels", "executor_labels", "env"];
+/// The flags that take one `KEY=VALUE` each. A variable's value may have further pairs.
+const PAIRS: [&str; 2] = ["labels", "executor_labels"];
 const PAUSE_ALL: &str =
     "`belfry pool pause --all` delays all runs, and `belfry schedule pause` skips those of some schedules";
 const RUN_AGAIN: &str = "`belfry repair` runs the work that is owed, and `belfry run repeat` one run";
@@ -31,8 +34,8 @@ pub(crate) fn advice(refusal: &str) -> Option<&'static str> {
         .map(|(_, advice)| *advice)
 }
 
-/// The warnings about a command line (FLAG-1).
-pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
+/// The reason to refuse a command line (FLAG-1).
+pub(crate) fn slip(mut matches: &ArgMatches, words: &[OsString]) -> Option<&'static str> {
     let mut path = Vec::new();
     while let Some((name, sub)) = matches.subcommand() {
         path.push(name);
@@ -48,26 +51,33 @@ pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
             ids.iter().filter(|id| is_typed(id)).flat_map(|id| matches.get_raw(id).into_iter().flatten());
         values.any(|value| is_slip(&value.to_string_lossy()))
     };
+    // In front of the command, it is plainly a setting of the call.
+    let mut own = words
+        .iter()
+        .map(|word| word.to_string_lossy())
+        .skip_while(|word| path.first().is_none_or(|name| word != name));
+    let has_timeout =
+        is_typed("timeout") && own.any(|word| word == "--timeout" || word.starts_with("--timeout="));
     let defines = matches!(path[..], ["schedule", "create" | "set"]);
     let creates = path == ["schedule", "create"];
     let slips = [
         (
             defines && has_value(&LIMITS, |value| value.parse::<u64>().is_ok_and(|number| number > 0)),
-            "a duration without a unit means seconds: write 4h or 4m for hours or minutes",
+            "a duration needs its unit: write 4s, 4m or 4h",
         ),
         (
             defines
                 && has_value(&PAIRS, |value| {
                     value.split_once(',').is_some_and(|(_, rest)| rest.contains('='))
                 }),
-            "a comma is part of the value: repeat the flag for each KEY=VALUE",
+            "a comma would be part of the value: repeat the flag for each KEY=VALUE",
         ),
         (
-            defines && is_typed("timeout") && lacks("attempt_timeout"),
+            defines && has_timeout,
             "--timeout limits only this command's call to the cluster: --attempt-timeout limits the runs",
         ),
         (
-            is_typed("timeout") && (is_typed("wait") || is_typed("wait_all")) && lacks("wait_timeout"),
+            has_timeout && (is_typed("wait") || is_typed("wait_all")) && lacks("wait_timeout"),
             "--timeout limits only each call to the cluster: --wait-timeout limits the wait",
         ),
         (
@@ -77,8 +87,13 @@ pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
             "a failed run is not retried without --retries",
         ),
         (
-            defines && is_typed("tz") && is_typed("every") && lacks("cron"),
-            "--every counts from midnight in UTC, whatever --tz is: --cron fires at local times",
+            defines
+                && lacks("phase")
+                && has_value(&["tz"], |zone| zone != "UTC")
+                && has_value(&["every"], |every| {
+                    belfry_timing::parse_duration(every).is_ok_and(|it| it > Duration::from_secs(3600))
+                }),
+            "--every counts from midnight in UTC, whatever --tz is: use --cron for local times, or confirm with --phase 0s",
         ),
         (
             matches!(path[..], ["pool", "set" | "pause" | "resume" | "delete"]) && is_typed("namespace"),
@@ -93,7 +108,7 @@ pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
             "-o has no effect here: `belfry run get -o json` has the output in a document",
         ),
     ];
-    slips.into_iter().filter(|(applies, _)| *applies).map(|(_, warning)| warning).collect()
+    slips.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
 }
 
 #[cfg(test)]
@@ -107,11 +122,15 @@ mod tests {
         Cli::command().try_get_matches_from(["belfry"].into_iter().chain(line.split(' ')))
     }
 
+    fn slip_of(line: &str) -> Option<&'static str> {
+        slip(&parse(line).unwrap(), &line.split(' ').map(OsString::from).collect::<Vec<_>>())
+    }
+
     #[test]
     fn flag_1_a_flag_that_does_less_than_it_seems_names_the_one_that_was_meant() {
         for (line, meant) in [
             ("schedule create a --timeout 4h", "--attempt-timeout"),
-            ("--timeout 4h schedule update a", "--attempt-timeout"),
+            ("schedule update a --timeout=1m --attempt-timeout 4h", "--attempt-timeout"),
             ("schedule trigger a --wait --timeout 1m", "--wait-timeout"),
             ("repair --wait --timeout 1m", "--wait-timeout"),
             ("schedule create a --retry-backoff 1m", "--retries"),
@@ -119,22 +138,22 @@ mod tests {
             ("pool pause a --reason b -N billing", "all namespaces"),
             ("account set a -N billing", "--view"),
             ("logs a -o json", "run get"),
-            ("schedule set a --attempt-timeout 4", "means seconds"),
-            ("schedule create a --every 5", "means seconds"),
+            ("schedule set a --attempt-timeout 4", "its unit"),
+            ("schedule create a --every 5", "its unit"),
             ("schedule set a --label team=fin,tier=low", "repeat the flag"),
-            ("schedule set a --env A=1,B=2", "repeat the flag"),
         ] {
-            let all = warnings(&parse(line).unwrap());
-            assert!(matches!(all[..], [only] if only.contains(meant)), "{line}: {all:?}");
+            assert!(slip_of(line).is_some_and(|why| why.contains(meant)), "{line}: {:?}", slip_of(line));
         }
         for line in [
-            "schedule create a --timeout 1m --attempt-timeout 4h",
+            "--timeout 1m schedule create a",
+            "schedule create a --every 1h --tz Europe/Berlin",
+            "schedule create a --every 1d --tz Europe/Berlin --phase 0s",
             "report --timeout 1m",
-            "schedule set a --env HOSTS=a,b --every 5m",
+            "schedule set a --env DSN=host=a,port=1 --every 5m",
             "pool list -N a",
             "version",
         ] {
-            assert_eq!(warnings(&parse(line).unwrap()), [""; 0], "{line}");
+            assert_eq!(slip_of(line), None, "{line}");
         }
     }
 

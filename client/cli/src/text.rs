@@ -69,31 +69,19 @@ pub(crate) fn printable(line: &str) -> String {
         .replace(|letter: char| letter.is_control() && letter != '\t', " ")
 }
 
-/// A `KEY=VALUE` argument. An empty text is no pair, and clears the map.
+/// A `KEY=VALUE` argument. An empty text is no pair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pair(Option<(String, String)>);
 
 impl Pair {
     /// Reads `KEY=VALUE`.
     pub(crate) fn parse_equals(text: &str) -> Result<Self, String> {
-        Self::parse(text, '=', "KEY=VALUE")
-    }
-
-    /// Reads `Name: value`.
-    pub(crate) fn parse_colon(text: &str) -> Result<Self, String> {
-        let Self(pair) = Self::parse(text, ':', "NAME:VALUE")?;
-        Ok(Self(pair.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))))
-    }
-
-    fn parse(text: &str, sign: char, form: &str) -> Result<Self, String> {
-        if text.is_empty() {
-            return Ok(Self(None));
-        }
-        match text.split_once(sign) {
+        match text.split_once('=') {
             Some((key, value)) if !key.trim().is_empty() => {
                 Ok(Self(Some((key.to_owned(), value.to_owned()))))
             }
-            Some(_) | None => Err(format!("write {form}")),
+            None if text.is_empty() => Ok(Self(None)),
+            Some(_) | None => Err("write KEY=VALUE".to_owned()),
         }
     }
 
@@ -165,10 +153,6 @@ mod tests {
     fn pairs_split_at_the_first_sign_and_nothing_clears() {
         let pairs = [Pair::parse_equals("a=b=c").unwrap(), Pair::parse_equals("").unwrap()];
         assert_eq!(Pair::map(&pairs), BTreeMap::from([("a".to_owned(), "b=c".to_owned())]));
-        assert_eq!(
-            Pair::map(&[Pair::parse_colon("Accept: */*").unwrap()]),
-            BTreeMap::from([("Accept".to_owned(), "*/*".to_owned())])
-        );
         assert!(Pair::parse_equals("a").is_err() && Pair::parse_equals("=b").is_err());
     }
 

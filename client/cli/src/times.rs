@@ -2,7 +2,9 @@
 //!
 //! - SPOKEN-1: a command says how it has read a short form, such as `yesterday`. The reading depends on the zone and on the clock.
 
-use belfry_timing::{TimeError, TimeZone, format_clock, format_local, format_time, parse_date, parse_time};
+use belfry_timing::{
+    TimeError, TimeZone, format_clock, format_local, format_time, is_local_time, parse_date, parse_time,
+};
 
 use crate::exit::Failure;
 use crate::output::prose;
@@ -38,7 +40,7 @@ enum Short {
     DayAndTime(i64, String),
     /// `09:00`
     TimeOfDay(String),
-    /// `now` or `2h ago`
+    /// `now`, `2h ago` or `in 2h`
     Instant(i64),
 }
 
@@ -63,7 +65,8 @@ impl Clock {
     pub(crate) fn read(&self, typed: &str, toward: Toward) -> Result<i64, Failure> {
         let at = self.instant(typed, toward).map_err(|error| match error {
             TimeError::Malformed { .. } => {
-                Failure::usage(format!("{error}, or `yesterday`, `2026-11-23` or `02:00`"))
+                let others = if let Toward::Future = toward { "`tomorrow 02:00` or `in 2h`" } else { "`yesterday` or `2h ago`" };
+                Failure::usage(format!("`{typed:.80}` is not a time: write `2026-11-23T02:00:00Z`, `2026-11-23 02:00`, `02:00`, {others}"))
             }
             other => Failure::usage(other.to_string()),
         })?;
@@ -84,6 +87,13 @@ impl Clock {
             ));
         }
         Ok([from, to])
+    }
+
+    /// Reports whether a typed time is another instant in each zone.
+    pub(crate) fn needs_zone(typed: &str) -> bool {
+        Self::utc()
+            .short(typed)
+            .map_or_else(|| is_local_time(typed), |short| !matches!(short, Short::Instant(_)))
     }
 
     pub(crate) fn is_short(&self, typed: &str) -> bool {
@@ -121,16 +131,16 @@ impl Clock {
             let place = ["yesterday", "today", "tomorrow"].iter().zip(-1..).find(|(name, _)| **name == word);
             place.map(|(_, days)| today + days)
         };
+        let millis =
+            |length: &str| i64::try_from(belfry_timing::parse_duration(length).ok()?.as_millis()).ok();
         match typed.split_once(' ') {
             None if typed == "now" => Some(Short::Instant(self.now)),
             None => {
                 let day = named(&typed).or_else(|| parse_date(&typed));
                 day.map(Short::Day).or_else(|| time_of_day(&typed).map(Short::TimeOfDay))
             }
-            Some((length, "ago")) => {
-                let length = i64::try_from(belfry_timing::parse_duration(length).ok()?.as_millis()).ok()?;
-                Some(Short::Instant((self.now - length).max(0)))
-            }
+            Some((length, "ago")) => Some(Short::Instant((self.now - millis(length)?).max(0))),
+            Some(("in", length)) => Some(Short::Instant(self.now.saturating_add(millis(length)?))),
             Some((day, time)) => Some(Short::DayAndTime(named(day)?, time_of_day(time)?)),
         }
     }
@@ -217,6 +227,7 @@ mod tests {
             ("00:10", Toward::Past, "2027-03-28T22:10:00Z"),
             ("00:10", Toward::Future, "2027-03-29T22:10:00Z"),
             ("2h ago", Toward::Past, "2027-03-28T20:30:00Z"),
+            ("in 2h", Toward::Future, "2027-03-29T00:30:00Z"),
             ("2026-11-23 03:00", Toward::Future, "2026-11-23T02:00:00Z"),
         ] {
             assert_eq!(format_time(berlin().read(typed, toward).unwrap()), expected, "{typed}");

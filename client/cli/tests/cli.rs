@@ -343,7 +343,7 @@ fn flags_come_from_the_environment_too_but_not_for_set() {
     let output = belfry(&["schedule", "set", "x", "--help"]).env("BELFRY_EVERY", "never").output().unwrap();
     assert_eq!(ended(output).code, Some(0));
     let words =
-        ["schedule", "set", "x", "--pool", "p", "--endpoint", "http://127.0.0.1:1", "--timeout", "50ms"];
+        ["--timeout", "50ms", "schedule", "set", "x", "--pool", "p", "--endpoint", "http://127.0.0.1:1"];
     let output = belfry(&words).env("BELFRY_EVERY", "never").output().unwrap();
     assert_eq!(ended(output).code, Some(6));
 }

@@ -187,7 +187,7 @@ fn what_a_selector_matches_is_listed_and_changed_after_a_yes() {
     assert_eq!(everything.code, Some(2));
     assert!(everything.stderr.contains("an empty selector matches every schedule"), "{}", everything.stderr);
     let nothing = run(&node, &["schedule", "delete", "-l", "team=none", "--yes"]);
-    assert_eq!(nothing.code, Some(0), "{}", nothing.stderr);
+    assert_eq!(nothing.code, Some(3), "{}", nothing.stderr);
 }
 
 #[belfry_limit::test]

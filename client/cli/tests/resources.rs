@@ -143,10 +143,10 @@ fn a_calendar_shows_what_it_covers_next() {
     ] {
         assert!(screen.contains(part), "{part} in {screen}");
     }
-    ok(&node, &["calendar", "set", "freeze", "--add-day", "2099-12-26", "--remove-day", "2099-12-25"]);
+    ok(&node, &["calendar", "set", "freeze", "--day", "2099-12-26", "--day", "2099-12-25-"]);
     let json = ok(&node, &["calendar", "get", "freeze", "-o", "json"]);
     assert!(json.contains(r#""days":["2099-12-26"],"periods":[{"start":"2099-11-27T18:00""#), "{json}");
-    assert_eq!(run(&node, &["calendar", "set", "freeze", "--remove-day", "2099-12-25"]).code, Some(2));
+    assert_eq!(run(&node, &["calendar", "set", "freeze", "--day", "2099-12-25-"]).code, Some(2));
     let dry = run(&node, &["calendar", "set", "other", "--day", "2099-05-01", "--dry-run"]);
     assert_eq!(dry.code, Some(0), "{}", dry.stderr);
     assert_eq!(run(&node, &["calendar", "get", "other"]).code, Some(3));

@@ -160,11 +160,11 @@ stop $node
 start_node
 touch extract.fails vacuumb.fails
 belfry pool resume busy
-belfry schedule set busy/shards --each a,c,d
+belfry schedule set busy/shards --each none,a,c,d
 belfry schedule pause busy/source --reason deploy
 pass 5
 belfry schedule resume busy/source
-belfry schedule set busy/join --after left
+belfry schedule set busy/join --after none --after left
 belfry schedule delete busy/right
 belfry schedule trigger busy/shards
 belfry schedule create busy/lost --pool busy --at "$(in_seconds 2)" --lease 2s --command 'sleep 20'
@@ -192,7 +192,7 @@ END
 "$program" executor --name night-1 --pool night --allow-namespace night --signing-keys keys 2>/dev/null &
 night_1=$!
 belfry channel set night/teams --teams "http://$host:17402/teams" --after-failures 2
-belfry calendar set night/holidays --add-day '*-01-01' --add-working-day 2099-02-21
+belfry calendar set night/holidays --day '*-01-01' --working-day 2099-02-21
 night standup --calendar-rule 'years=2099 times=09:00' --exclude-calendar holidays --on-holiday skip
 
 declare_set 1 pay: mail:a,b sweep:
@@ -226,7 +226,7 @@ pass 3
 # This repair stays under way, and the removed item keeps its debts.
 stop $night_1
 belfry repair night/post --reason 'the database is back' --yes
-belfry schedule set night/count --each berlin --yes
+belfry schedule set night/count --each none,berlin --yes
 
 # The namespace `dawn` has the features of level 9.
 belfry archive export history --name history

@@ -1,6 +1,6 @@
 """A script that was written for the last release gets the same exit codes, JSON and names from this checkout.
 
-Each program runs the script against a cluster of its own.
+Each program runs the script against a cluster of its own. The script has taken the steps of CHANGELOG.md.
 """
 
 import json
@@ -17,10 +17,10 @@ RUN = "fin/load/20260301T030000Z-backfill1"
 DAYS = "--from 2026-03-01T00:00 --to 2026-03-03T00:00"
 CHANGES = [
     "calendar set fin/closed --day 2099-01-01",
-    "calendar set fin/closed --day 2099-01-02",
-    "schedule create fin/load --cron '0 3 1-3 3 *' --owes each --label team=fin --env A=1 --timeout 1m"
+    "calendar set fin/closed --day none,2099-01-02",
+    "schedule create fin/load --cron '0 3 1-3 3 *' --owes each --label team=fin --env A=1 --attempt-timeout 1h"
     " --command 'test -n \"$B\" || { echo no B >&2; exit 3; }'",
-    "schedule create fin/mail --by-hand --tz Europe/Berlin --command 'echo sent'",
+    "schedule create fin/mail --by-hand --tz Europe/Berlin --attempt-timeout 1h --command 'echo sent'",
     "schedule create fin/mail --by-hand --command true",
     "schedule trigger fin/nothing",
     f"backfill create fin/load {DAYS} --reason past --wait",
@@ -36,7 +36,7 @@ QUESTIONS = [
     f"why {RUN}",
     "why fin/load@2026-03-02T03:00",
     "report -N fin",
-    f"report {DAYS}",
+    f"report {DAYS} --tz UTC",
     "report -l team=nothing",
     "repair -N fin --dry-run",
     "export -N fin",
@@ -44,11 +44,10 @@ QUESTIONS = [
 ]
 REMEDIES = [
     "repair fin/load",
-    "schedule set fin/load --env B=2 --label tier=1",
+    "schedule set fin/load --env A=1 --env B=2 --label team=fin --label tier=1",
     "repair fin/load --reason fixed --yes --wait",
     "repair -N fin --reason again --yes",
     f"run repeat {RUN} --reason old --wait",
-    "schedule pause -N fin -l team=nothing --reason none --yes",
     "pool pause default --reason maintenance",
     "pool resume default",
 ]

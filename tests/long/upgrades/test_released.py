@@ -29,7 +29,7 @@ EDITS = {
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
     with closing(DevCluster(tmp_path_factory.mktemp("cluster"), 3)) as cluster:
         for name in ("open", "closed", "frozen"):
-            cluster.ask("calendar", "set", name, "--add-day", "*-02-01" if name == "open" else "*-03-01")
+            cluster.ask("calendar", "set", name, "--day", "*-02-01" if name == "open" else "*-03-01")
         for name in ("extract", "rates", "load"):
             cluster.ask("schedule", "create", name, "--cron", "@yearly", "--handler", "h")
         yield cluster
@@ -71,7 +71,7 @@ def test_an_edit_keeps_all_other_settings(cluster: DevCluster, name: str, tmp_pa
 
 def test_an_edit_keeps_the_other_settings_of_a_namespace_and_a_calendar(cluster: DevCluster) -> None:
     cluster.ask("namespace set bank --pools bank")
-    cluster.ask("calendar set bank/holidays --add-day *-01-01 --add-working-day 2099-02-21 --until 2099-12-31")
+    cluster.ask("calendar set bank/holidays --day *-01-01 --working-day 2099-02-21 --until 2099-12-31")
     for edit in ("namespace set bank --description edited", "calendar set bank/holidays --add-day *-10-01"):
         done = cluster.call(edit, program=released_binary())
         assert done.returncode == 0, done.stderr

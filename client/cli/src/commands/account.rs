@@ -9,13 +9,13 @@ use pb::account::Right;
 
 use super::common::{CheckArgs, RequestArgs};
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
-use super::entries::{Entries, MergeArgs};
+use super::entries::{self, Keyed};
 use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
 use crate::output::view::AccountView;
 use crate::output::{prose, warning};
-use crate::text::{self, Pair};
+use crate::text;
 
 const DASHBOARD: &str = "By default, the dashboard answers only on a node's own host. Unless the node has logged another \
     port than 7403, open http://127.0.0.1:7403 after `ssh -L 7403:127.0.0.1:7403 NODE`";
@@ -77,16 +77,14 @@ pub(crate) struct SetArgs {
     login: Option<String>,
     /// Claim that the JSON Web Token must have with this value; repeatable. A list must contain the value, and dots lead
     /// into nested claims.
-    #[arg(long, value_name = "NAME=VALUE", value_parser = Pair::parse_equals, requires = "login")]
-    claim: Vec<Pair>,
+    #[arg(long, value_name = "NAME=VALUE", value_parser = entries::pair, requires = "login")]
+    claim: Vec<Keyed>,
     /// Give it full access. `--admin=false` removes that.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     admin: Option<bool>,
     /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    #[command(flatten)]
-    merge: MergeArgs,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -133,15 +131,11 @@ impl Lifetime {
 
 impl SetArgs {
     /// Changes the given rights.
-    fn apply(&self, account: &mut pb::Account, entries: &mut Entries) {
+    fn apply(&self, account: &mut pb::Account) -> Result<(), Failure> {
         for (namespaces, right) in
             [(&self.view, Right::View), (&self.run, Right::Run), (&self.edit, Right::Edit)]
         {
-            for name in namespaces {
-                if account.namespaces.insert(name.clone(), right.into()) > Some(right.into()) {
-                    entries.note(format!("this lowers its right in {name} to {}", right.as_str_name()));
-                }
-            }
+            account.namespaces.extend(namespaces.iter().map(|name| (name.clone(), right.into())));
         }
         account.namespaces.retain(|name, _| !self.no_access.contains(name));
         account.pools.extend(self.execute.iter().cloned());
@@ -151,9 +145,11 @@ impl SetArgs {
         match self.login.as_deref() {
             Some("none") => account.login = None,
             Some(issuer) => {
+                // The same claims may name somebody else at another issuer.
+                account.login.take_if(|login| login.issuer != issuer);
                 let login = account.login.get_or_insert_default();
                 issuer.clone_into(&mut login.issuer);
-                entries.replace_map("--claim", &mut login.claims, Pair::map(&self.claim));
+                entries::edit_map("--claim", &mut login.claims, &self.claim, str::to_owned)?;
             }
             None => {}
         }
@@ -163,6 +159,7 @@ impl SetArgs {
         if let Some(description) = &self.description {
             account.description.clone_from(description);
         }
+        Ok(())
     }
 }
 
@@ -239,13 +236,7 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         let read = client.get_account(pb::GetAccountRequest { name: name.clone() }).await;
         documents::or_new(read, || pb::Account { name: name.clone(), ..Default::default() })
     };
-    let editor = args.merge.editor(&change.consent());
-    let edit = |account: &mut pb::Account| {
-        editor.edit(account, |account, entries| {
-            args.apply(account, entries);
-            Ok(())
-        })
-    };
+    let edit = |account: &mut pb::Account| args.apply(account);
     let write = async |account: pb::Account| -> Result<pb::Account, ClientError> {
         let account = pb::Account { etag: change.etag(&account.etag), ..account };
         let request = pb::PutAccountRequest {

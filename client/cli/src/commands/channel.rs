@@ -5,12 +5,12 @@ use std::path::Path;
 
 use belfry_sdk::pb::channel::{self as receivers, EveryRun, Receiver};
 use belfry_sdk::{Client, pb};
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::common::Selector;
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
-use super::entries::{Entries, MergeArgs};
+use super::entries::{self, Change};
 use super::values::Limit;
 use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
@@ -54,7 +54,7 @@ pub(crate) struct SetArgs {
     pagerduty: Option<String>,
     /// Send mail to these addresses; repeatable or comma-separated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', group = "receiver")]
-    mail: Vec<String>,
+    mail: Vec<Change<String>>,
     /// Send alerts to this Alertmanager: http://alertmanager:9093.
     #[arg(long, value_name = "URL|@FILE", group = "receiver")]
     alertmanager: Option<String>,
@@ -67,7 +67,7 @@ pub(crate) struct SetArgs {
     pagerduty_url: Option<String>,
     /// Other members of the Alertmanager's cluster, which get every alert too, or none; repeatable or comma-separated.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
-    alertmanager_peer: Vec<String>,
+    alertmanager_peer: Vec<Change<String>>,
     /// Sign the requests of a webhook with this secret, or none.
     #[arg(long, value_name = "SECRET|@FILE")]
     signing_secret: Option<String>,
@@ -84,9 +84,10 @@ pub(crate) struct SetArgs {
     /// Send an open incident again after this time, or none.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     remind: Option<Limit>,
-    /// Also send a message for each such run; repeatable or comma-separated.
-    #[arg(long, value_name = "RUNS", value_delimiter = ',')]
-    every_run: Vec<Runs>,
+    /// Also send a message for each run that has `failed` or timed out, is `unknown`, has `expired`, was `slow`, has `succeeded`,
+    /// or has `output`, as with MAILTO in a crontab; repeatable or comma-separated.
+    #[arg(long, value_name = "RUNS", value_delimiter = ',', value_parser = runs)]
+    every_run: Vec<Change<i32>>,
     /// Also send a message when a schedule is paused; --every-pause=false turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     every_pause: Option<bool>,
@@ -100,27 +101,16 @@ pub(crate) struct SetArgs {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    merge: MergeArgs,
-    #[command(flatten)]
     change: ChangeArgs,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Runs {
-    /// Runs that fail or time out.
-    Failed,
-    /// Runs whose outcome becomes unknown.
-    Unknown,
-    /// Runs that expire without a start.
-    Expired,
-    /// Runs that took longer than --warn-after.
-    Slow,
-    /// Runs that succeed.
-    Succeeded,
-    /// Runs that have output, as with MAILTO in a crontab.
-    Output,
-    /// No individual runs.
-    None,
+fn runs(typed: &str) -> Result<Change<i32>, String> {
+    Change::parse(typed, |name| match EveryRun::from_str_name(&name.to_uppercase()) {
+        Some(EveryRun::Unspecified) | None => {
+            Err("write failed, unknown, expired, slow, succeeded, output or none".to_owned())
+        }
+        Some(runs) => Ok(runs.into()),
+    })
 }
 
 pub(crate) fn run(context: &Context, command: ChannelCommand) -> Result<(), Failure> {
@@ -173,9 +163,7 @@ async fn set(context: &Context, mut args: SetArgs) -> Result<(), Failure> {
         let (request_id, validate_only) = (change.request.id(), change.check.dry_run);
         client.put_channel(pb::PutChannelRequest { channel, request_id, validate_only }).await
     };
-    let editor = args.merge.editor(&change.consent());
-    let edit =
-        |channel: &mut pb::Channel| editor.edit(channel, |channel, entries| args.apply(channel, entries));
+    let edit = |channel: &mut pb::Channel| args.apply(channel);
     let channel = documents::change(change, read, edit, write).await?;
     let namespace = if channel.all_namespaces { "-" } else { text::namespace_of(&name) };
     if args.selector.is_some()
@@ -212,21 +200,10 @@ impl SetArgs {
         Ok(())
     }
 
-    fn apply(&self, channel: &mut pb::Channel, entries: &mut Entries) -> Result<(), Failure> {
-        channel.receiver = Some(self.receiver(channel.receiver.take(), entries)?);
-        if !self.every_run.is_empty() {
-            let named = self.every_run.iter().filter_map(|runs| match runs {
-                Runs::Failed => Some(EveryRun::Failed),
-                Runs::Unknown => Some(EveryRun::Unknown),
-                Runs::Expired => Some(EveryRun::Expired),
-                Runs::Slow => Some(EveryRun::Slow),
-                Runs::Succeeded => Some(EveryRun::Succeeded),
-                Runs::Output => Some(EveryRun::Output),
-                Runs::None => None,
-            });
-            let name = |runs: &i32| enum_name(*runs, EveryRun::as_str_name).to_lowercase();
-            entries.replace("--every-run", &mut channel.every_run, named.map(Into::into).collect(), name);
-        }
+    fn apply(&self, channel: &mut pb::Channel) -> Result<(), Failure> {
+        channel.receiver = Some(self.receiver(channel.receiver.take())?);
+        let name = |runs: &i32| enum_name(*runs, EveryRun::as_str_name).to_lowercase();
+        entries::edit("--every-run", &mut channel.every_run, &self.every_run, name)?;
         self.selector.iter().for_each(|selector| channel.selector = selector.to_string());
         self.description.iter().for_each(|description| channel.description.clone_from(description));
         channel.remind = self.remind.map_or(channel.remind, Limit::proto);
@@ -239,7 +216,7 @@ impl SetArgs {
     }
 
     /// The receiver after the change. The node keeps the secrets that stay `***` or are left out.
-    fn receiver(&self, stored: Option<Receiver>, entries: &mut Entries) -> Result<Receiver, Failure> {
+    fn receiver(&self, stored: Option<Receiver>) -> Result<Receiver, Failure> {
         let stored_url =
             if let Some(Receiver::Pagerduty(it)) = &stored { it.url.clone() } else { String::new() };
         let peers =
@@ -251,14 +228,7 @@ impl SetArgs {
             )));
         }
         let mut to = if let Some(Receiver::Mail(it)) = &stored { it.to.clone() } else { Vec::new() };
-        if !self.mail.is_empty() {
-            entries.replace(
-                "--mail",
-                &mut to,
-                self.mail.iter().map(|to| to.trim().to_owned()).collect(),
-                String::clone,
-            );
-        }
+        entries::edit("--mail", &mut to, &self.mail, String::clone)?;
         let named = [
             self.teams.clone().map(|url| Receiver::Teams(receivers::Teams { url })),
             self.slack.clone().map(|url| Receiver::Slack(receivers::Slack { url })),
@@ -279,7 +249,10 @@ impl SetArgs {
             .zip(stored.as_ref())
             .is_some_and(|(new, old)| discriminant(new) != discriminant(old))
         {
-            entries.note("a channel has one receiver, so the former one gets no more messages".to_owned());
+            return Err(Failure::usage(format!(
+                "a channel has one receiver, and {0} has another kind: choose a second name, or first run `belfry channel delete {0}`",
+                self.name
+            )));
         }
         let mut receiver = named.or(stored).ok_or_else(|| {
             Failure::usage(
@@ -300,9 +273,12 @@ impl SetArgs {
             let Receiver::Alertmanager(alertmanager) = &mut receiver else {
                 return Err(Failure::usage("--alertmanager-peer is only for Alertmanager"));
             };
-            let peers = self.alertmanager_peer.iter().map(|peer| peer.trim().to_owned());
-            let given = peers.filter(|peer| peer != "none").collect();
-            entries.replace("--alertmanager-peer", &mut alertmanager.peers, given, String::clone);
+            entries::edit(
+                "--alertmanager-peer",
+                &mut alertmanager.peers,
+                &self.alertmanager_peer,
+                String::clone,
+            )?;
         }
         Ok(receiver)
     }

@@ -9,7 +9,6 @@ use clap::Args;
 
 use super::Context;
 use super::common::{CheckArgs, Failures, RequestArgs};
-use super::consequences::Consent;
 use crate::exit::Failure;
 use crate::names::Noun;
 use crate::output::prose;
@@ -33,11 +32,6 @@ impl ChangeArgs {
     /// The etag for the write: the one that the user gave, or else the one that was read.
     pub(crate) fn etag(&self, read: &str) -> String {
         self.etag.as_deref().unwrap_or(read).to_owned()
-    }
-
-    /// The consent to the change, for a command without `--yes`.
-    pub(crate) fn consent(&self) -> Consent {
-        Consent::new(false, self.check.dry_run)
     }
 
     /// Returns true if a conflict may start the change again. With an etag or request id of the user it would

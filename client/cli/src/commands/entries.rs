@@ -1,179 +1,142 @@
-//! The entries that repeatable flags replace: variables, labels, items, addresses.
+//! The entries of repeatable flags: variables, labels, items, days, addresses.
 //!
-//! - ENTRY-1: no edit removes an entry unsaid. A person at a terminal is asked, and a script gets a warning.
+//! - ENTRY-1: a flag changes the entries that it names, and the others stay. `NAME-` removes one, and `none` all that are there so far.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::str::FromStr;
 
-use clap::Args;
-
-use super::common::ask;
-use super::consequences::Consent;
 use crate::exit::Failure;
-use crate::output::{prose, warning};
 
-/// Entries that a sentence names.
-const NAMED_MAX: usize = 10;
-
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct MergeArgs {
-    /// Keep the entries that repeatable flags do not name. Without it, such a flag replaces all its entries.
-    #[arg(long, help_heading = "Options")]
-    merge: bool,
+/// One value of a repeatable flag.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change<T> {
+    /// Adds the entry, or replaces the one of its name.
+    Put(T),
+    /// Removes the entry of this one's name.
+    Remove(T),
+    Clear,
 }
 
-impl MergeArgs {
-    pub(crate) fn editor(self, consent: &Consent) -> Editor {
-        let editor = Editor::new("--merge", consent);
-        editor.keeps.set(self.merge);
-        editor
-    }
-}
+/// A name with its value.
+pub(crate) type Keyed = Change<(String, String)>;
 
-/// Applies the flags of one command, which may have to do that several times.
-pub(crate) struct Editor {
-    /// The way to keep entries, for the warning.
-    remedy: &'static str,
-    keeps: Cell<bool>,
-    may_ask: Cell<bool>,
-    told: RefCell<BTreeSet<String>>,
-}
-
-impl Editor {
-    pub(crate) fn new(remedy: &'static str, consent: &Consent) -> Self {
-        Self {
-            remedy,
-            keeps: Cell::new(false),
-            may_ask: Cell::new(consent.may_ask()),
-            told: RefCell::default(),
+impl<T> Change<T> {
+    pub(crate) fn parse(typed: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Self, String> {
+        match (typed.trim(), typed.trim().strip_suffix('-')) {
+            // An unset variable of a script must remove nothing.
+            ("", _) => Err("it is empty: write none to remove all entries".to_owned()),
+            ("none", _) => Ok(Self::Clear),
+            (_, Some(name)) => read(name).map(Self::Remove),
+            (entry, None) => read(entry).map(Self::Put),
         }
     }
 
-    /// Changes a document (ENTRY-1).
-    pub(crate) fn edit<T: Clone, R>(
-        &self,
-        document: &mut T,
-        apply: impl Fn(&mut T, &mut Entries) -> Result<R, Failure>,
-    ) -> Result<R, Failure> {
-        let before = document.clone();
-        let mut entries = Entries { keeps: self.keeps.get(), ..Entries::default() };
-        let result = apply(document, &mut entries)?;
-        let is_new = |sentence: &&String| self.told.borrow_mut().insert((*sentence).clone());
-        entries.notes.iter().filter(is_new).for_each(|note| warning(note));
-        let lost: Vec<_> = entries.lost.iter().filter(is_new).collect();
-        if lost.is_empty() || !self.may_ask.replace(false) {
-            lost.iter().for_each(|loss| warning(&format!("this removes {loss}; {} keeps them", self.remedy)));
-            return Ok(result);
-        }
-        lost.iter().for_each(|loss| prose(&format!("This would remove {loss}.")));
-        if !wants_to_keep()? {
-            return Ok(result);
-        }
-        self.keeps.set(true);
-        *document = before;
-        self.edit(document, apply)
+    fn read<U>(&self, read: impl Fn(&T) -> Result<U, Failure>) -> Result<Change<U>, Failure> {
+        Ok(match self {
+            Self::Put(entry) => Change::Put(read(entry)?),
+            Self::Remove(entry) => Change::Remove(read(entry)?),
+            Self::Clear => Change::Clear,
+        })
     }
 }
 
-fn wants_to_keep() -> Result<bool, Failure> {
-    loop {
-        match ask("Keep them? [Y/n]")?.to_lowercase().as_str() {
-            "" | "y" | "yes" => return Ok(true),
-            "n" | "no" => return Ok(false),
-            _other => prose("Type y to keep them, or n to remove them."),
-        }
+impl<T: FromStr<Err: ToString>> FromStr for Change<T> {
+    type Err = String;
+
+    fn from_str(typed: &str) -> Result<Self, String> {
+        Self::parse(typed, |entry| entry.parse().map_err(|error: T::Err| error.to_string()))
     }
 }
 
-/// The replacements of one edit.
-#[derive(Debug, Default)]
-pub(crate) struct Entries {
-    keeps: bool,
-    /// The entries that go although they could stay, with their flag.
-    lost: Vec<String>,
-    notes: Vec<String>,
+/// Reads `KEY=VALUE`.
+pub(crate) fn pair(typed: &str) -> Result<Keyed, String> {
+    match typed.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => Ok(Change::Put((key.to_owned(), value.to_owned()))),
+        Some(_) | None => without_value(typed, "write KEY=VALUE, or KEY- to remove it"),
+    }
 }
 
-impl Entries {
-    /// Replaces a list by the entries of a flag. Entries are equal if their names are. No entries, as after `none`, clear it.
-    pub(crate) fn replace<T>(
-        &mut self,
-        flag: &str,
-        list: &mut Vec<T>,
-        given: Vec<T>,
-        name: impl Fn(&T) -> String,
-    ) {
-        let named: BTreeSet<_> = given.iter().map(&name).collect();
-        let missing: Vec<_> = list.iter().map(&name).filter(|own| !named.contains(own)).collect();
-        if self.keeps && !given.is_empty() {
-            // The order stays: the first of `--after` gives a schedule its instants.
-            let places: BTreeMap<_, _> = list.iter().map(&name).zip(0..).collect();
-            for entry in given {
-                match places.get(&name(&entry)) {
-                    Some(&place) => list[place] = entry,
-                    None => list.push(entry),
-                }
+/// Reads `Name: value`.
+pub(crate) fn header(typed: &str) -> Result<Keyed, String> {
+    match typed.split_once(':').map(|(name, value)| (name.trim(), value.trim())) {
+        Some((name, value)) if !name.is_empty() => Ok(Change::Put((name.to_owned(), value.to_owned()))),
+        Some(_) | None => without_value(typed, "write NAME:VALUE, or NAME- to remove it"),
+    }
+}
+
+fn without_value(typed: &str, form: &str) -> Result<Keyed, String> {
+    match Change::parse(typed, |key| Ok((key.to_owned(), String::new())))? {
+        Change::Put(_) => Err(form.to_owned()),
+        removal => Ok(removal),
+    }
+}
+
+/// Turns the values of a flag into entries of another type.
+pub(crate) fn read<T, U>(
+    changes: &[Change<T>],
+    read: impl Fn(&T) -> Result<U, Failure>,
+) -> Result<Vec<Change<U>>, Failure> {
+    changes.iter().map(|change| change.read(&read)).collect()
+}
+
+/// Applies the values of a flag in their order (ENTRY-1). Entries are the same if their names are, and keep their places.
+pub(crate) fn edit<T: Clone>(
+    flag: &str,
+    list: &mut Vec<T>,
+    changes: &[Change<T>],
+    name: impl Fn(&T) -> String,
+) -> Result<(), Failure> {
+    let mut places = BTreeMap::<_, Vec<_>>::new();
+    list.iter().enumerate().for_each(|(place, entry)| places.entry(name(entry)).or_default().push(place));
+    let mut slots: Vec<_> = list.drain(..).map(Some).collect();
+    for change in changes {
+        let (Change::Put(entry) | Change::Remove(entry)) = change else {
+            (places, slots) = Default::default();
+            continue;
+        };
+        let name = name(entry);
+        let former = places.remove(&name).unwrap_or_default();
+        former.iter().for_each(|place| slots[*place] = None);
+        match (change, former.first()) {
+            (Change::Put(_), place) => {
+                let place = place.copied().unwrap_or(slots.len());
+                slots.resize(slots.len().max(place + 1), None);
+                slots[place] = Some(entry.clone());
+                places.insert(name, vec![place]);
             }
-            return;
+            (_, None) => return Err(Failure::usage(format!("{flag} cannot remove {name}: it is not there"))),
+            (_, Some(_)) => {}
         }
-        if !missing.is_empty() && given.is_empty() {
-            self.note(format!("{flag} removes {}", listed(&missing)));
-        } else if !missing.is_empty() {
-            self.lost.push(format!("{}, because {flag} replaces all its entries", listed(&missing)));
-        }
-        *list = given;
     }
-
-    /// Replaces the entries of one kind in a list of several kinds.
-    pub(crate) fn replace_kind<T>(
-        &mut self,
-        flag: &str,
-        (list, is_of_kind): (&mut Vec<T>, impl Fn(&T) -> bool),
-        given: Vec<T>,
-        name: impl Fn(&T) -> String,
-    ) {
-        let mut own: Vec<_> = list.extract_if(.., |entry| is_of_kind(entry)).collect();
-        self.replace(flag, &mut own, given, name);
-        list.append(&mut own);
-    }
-
-    /// Replaces a map. Only its keys are ever named, because a value may be a secret.
-    pub(crate) fn replace_map(
-        &mut self,
-        flag: &str,
-        map: &mut BTreeMap<String, String>,
-        given: BTreeMap<String, String>,
-    ) {
-        let mut list = Vec::from_iter(std::mem::take(map));
-        self.replace(flag, &mut list, Vec::from_iter(given), |(key, _)| key.clone());
-        *map = list.into_iter().collect();
-    }
-
-    /// Returns true if entries that no flag names stay.
-    pub(crate) fn keeps(&self) -> bool {
-        self.keeps
-    }
-
-    /// Tells of a removal that cannot be avoided.
-    pub(crate) fn note(&mut self, sentence: String) {
-        self.notes.push(sentence);
-    }
-
-    /// All sentences about removals.
-    #[cfg(test)]
-    pub(crate) fn said(&self) -> String {
-        [&self.lost[..], &self.notes].concat().join("; ")
-    }
-
-    #[cfg(test)]
-    pub(crate) fn keeping() -> Self {
-        Self { keeps: true, ..Self::default() }
-    }
+    list.extend(slots.into_iter().flatten());
+    Ok(())
 }
 
-fn listed(names: &[String]) -> String {
-    match names.len().saturating_sub(NAMED_MAX) {
-        0 => names.join(", "),
-        more => format!("{} and {more} more", names[..NAMED_MAX].join(", ")),
+/// Edits the entries of one kind in a list of several kinds.
+pub(crate) fn edit_kind<T: Clone>(
+    flag: &str,
+    (list, is_of_kind): (&mut Vec<T>, impl Fn(&T) -> bool),
+    changes: &[Change<T>],
+    name: impl Fn(&T) -> String,
+) -> Result<(), Failure> {
+    if changes.is_empty() {
+        return Ok(());
     }
+    let mut own: Vec<_> = list.extract_if(.., |entry| is_of_kind(entry)).collect();
+    edit(flag, &mut own, changes, name)?;
+    list.append(&mut own);
+    Ok(())
+}
+
+/// Edits a map. `name` is `str::to_ascii_lowercase` where case does not count.
+pub(crate) fn edit_map(
+    flag: &str,
+    map: &mut BTreeMap<String, String>,
+    changes: &[Keyed],
+    name: fn(&str) -> String,
+) -> Result<(), Failure> {
+    let mut list = Vec::from_iter(std::mem::take(map));
+    edit(flag, &mut list, changes, |(key, _)| name(key))?;
+    map.extend(list);
+    Ok(())
 }

@@ -5,9 +5,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::entries::Change;
+
 /// The entries that one use of a flag gives.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct List(Vec<String>);
+pub(super) struct List(Vec<Change<String>>);
 
 /// A line of a file that is neither empty nor a comment.
 struct Line<'a> {
@@ -29,16 +31,17 @@ impl List {
     }
 
     /// The entries of all uses of a flag.
-    pub(super) fn joined(lists: &[Self]) -> Vec<String> {
+    pub(super) fn joined(lists: &[Self]) -> Vec<Change<String>> {
         lists.iter().flat_map(|Self(entries)| entries).cloned().collect()
     }
 
     fn parse(argument: &str, reader: Reader) -> Result<Self, String> {
         let Some(file) = argument.strip_prefix('@') else {
-            return Ok(Self(argument.split(',').map(str::to_owned).collect()));
+            return argument.split(',').map(str::parse).collect::<Result<_, _>>().map(Self);
         };
         let text = belfry_files::read_for(Path::new(file), |text| entries(text, reader).ok());
-        entries(&text.map_err(|error| error.to_string())?, reader).map(Self)
+        let entries = entries(&text.map_err(|error| error.to_string())?, reader)?;
+        Ok(Self(entries.into_iter().map(Change::Put).collect()))
     }
 }
 
@@ -196,12 +199,13 @@ mod tests {
         let file = folder.path().join("b,c.txt");
         std::fs::write(&file, "\u{feff}b\r\nc\r\n").unwrap();
         let lists = ["a,z", &format!("@{}", file.display())].map(|it| List::of_items(it).unwrap());
-        assert_eq!(List::joined(&lists), ["a", "z", "b", "c"]);
+        let put = |entry: &str| Change::Put(entry.to_owned());
+        assert_eq!(List::joined(&lists), ["a", "z", "b", "c"].map(put));
         let days = |bytes: &[u8]| {
             std::fs::write(&file, bytes).unwrap();
             List::of_days(&format!("@{}", file.display())).map(|list| List::joined(&[list]))
         };
-        assert_eq!(days(b"2027-12-25;No\xebl\n").unwrap(), ["2027-12-25"]);
+        assert_eq!(days(b"2027-12-25;No\xebl\n").unwrap(), [put("2027-12-25")]);
         let range = days(b"# f\xeates\n2027-12-24 \x96 26\n").unwrap_err();
         assert!(range.contains("b,c.txt: line 2 is not UTF-8"), "{range}");
         assert!(List::of_days("@/no/such/file").unwrap_err().starts_with("cannot read /no/such/file"));

@@ -4,7 +4,7 @@ use belfry_sdk::{Client, ClientError, pb};
 use clap::{Args, Subcommand};
 
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
-use super::entries::{Entries, MergeArgs};
+use super::entries::{self, Change};
 use super::values::{Count, Limit};
 use super::{Context, converse};
 use crate::exit::Failure;
@@ -48,12 +48,10 @@ pub(crate) struct SetArgs {
     spread: Option<Limit>,
     /// Pools that its editors may use. `none` allows only `default` and the pool named after the namespace.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
-    pools: Vec<String>,
+    pools: Vec<Change<String>>,
     /// Free-text description, such as the owner.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    #[command(flatten)]
-    merge: MergeArgs,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -68,7 +66,7 @@ impl SetArgs {
             && self.description.is_none()
     }
 
-    fn apply(&self, namespace: &mut pb::Namespace, entries: &mut Entries) {
+    fn apply(&self, namespace: &mut pb::Namespace) -> Result<(), Failure> {
         if let Some(limit) = self.running_max {
             namespace.running_max = limit.get();
         }
@@ -81,13 +79,10 @@ impl SetArgs {
         if let Some(spread) = self.spread {
             namespace.spread = spread.proto();
         }
-        if !self.pools.is_empty() {
-            let given = self.pools.iter().filter(|pool| *pool != "none").cloned().collect();
-            entries.replace("--pools", &mut namespace.pools, given, String::clone);
-        }
         if let Some(description) = &self.description {
             namespace.description.clone_from(description);
         }
+        entries::edit("--pools", &mut namespace.pools, &self.pools, String::clone)
     }
 }
 
@@ -138,13 +133,7 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     }
     let (name, client, change) = (context.namespace(&args.name)?, context.client()?, &args.change);
     let read = async || read(&client, &name).await;
-    let editor = args.merge.editor(&args.change.consent());
-    let edit = |namespace: &mut pb::Namespace| {
-        editor.edit(namespace, |namespace, entries| {
-            args.apply(namespace, entries);
-            Ok(())
-        })
-    };
+    let edit = |namespace: &mut pb::Namespace| args.apply(namespace);
     let write = async |namespace: pb::Namespace| {
         let namespace = pb::Namespace { etag: change.etag(&namespace.etag), ..namespace };
         let request = pb::PutNamespaceRequest {

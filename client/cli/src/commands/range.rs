@@ -1,13 +1,18 @@
 //! The flags for a range of instants, and the zone in which a command reads and shows times.
+//!
+//! - ZONE-1: a time without an offset is in the zone of `--tz`, or else in the zone that the selected schedules share. If they share
+//!   none, the command is refused.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use belfry_sdk::{ClientError, pb};
-use belfry_timing::{DurationError, TimeZone, format_time, parse_duration, parse_time};
+use belfry_timing::{DurationError, TimeZone, parse_duration, parse_time};
 use clap::Args;
 
 use super::Context;
-use crate::exit::Failure;
+use super::common::{Selector, schedules};
+use crate::exit::{Exit, Failure};
 use crate::text;
 use crate::times::Clock;
 
@@ -22,9 +27,91 @@ pub(crate) struct RangeArgs {
     /// Instants before this one. Default: up to now.
     #[arg(long, alias = "until", value_name = "TIME")]
     pub(super) to: Option<String>,
-    /// Zone of the times. Default: UTC, but `yesterday`, `2026-11-23` and `09:00` are in the zone of a named schedule.
+    #[command(flatten)]
+    pub(super) zone: ZoneArgs,
+}
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct ZoneArgs {
+    /// Zone of the times that have no offset. Default: the zone that the selected schedules share.
     #[arg(long, value_name = "ZONE")]
-    pub(super) tz: Option<String>,
+    tz: Option<String>,
+}
+
+/// The schedules that a command is about: those with these names, or else those of `parent` with these labels.
+pub(crate) struct Selection<'a> {
+    pub(crate) names: &'a [String],
+    pub(crate) selector: Option<&'a Selector>,
+    pub(crate) parent: String,
+}
+
+impl<'a> Selection<'a> {
+    /// A selection in the command's namespace.
+    pub(crate) fn of(context: &Context, names: &'a [String], selector: Option<&'a Selector>) -> Self {
+        Self { names, selector, parent: context.parent() }
+    }
+
+    /// Their zones. It stops at the second.
+    async fn zones(&self, context: &Context) -> Result<BTreeSet<String>, Failure> {
+        let (client, mut zones) = (context.client()?, BTreeSet::new());
+        let zone =
+            |schedule: &pb::Schedule| text::zone_or_utc(belfry_schedule::after::zone(schedule)).to_owned();
+        for name in self.names {
+            match client.get_schedule(pb::GetScheduleRequest { name: context.schedule(name)? }).await {
+                Err(ClientError::NotFound(_)) => {
+                    let why = format!(
+                        "there is no schedule {name}, so its zone is not known: check the name, or write a whole time with its offset"
+                    );
+                    return Err(Failure::new(Exit::NotFound, why));
+                }
+                read => zones.insert(zone(&read?)),
+            };
+        }
+        let mut pages = schedules(&client, &self.parent);
+        while self.names.is_empty()
+            && zones.len() < 2
+            && let Some(page) = pages
+                .next()
+                .await
+                .map_err(|failure| failure.about("without --tz, the zones of the schedules are needed"))?
+        {
+            zones.extend(
+                page.iter().filter(|it| self.selector.is_none_or(|all| all.fits(&it.labels))).map(zone),
+            );
+        }
+        Ok(zones)
+    }
+}
+
+impl ZoneArgs {
+    /// The clock by which some times are read (ZONE-1).
+    pub(crate) async fn clock_for(
+        &self,
+        context: &Context,
+        selection: &Selection<'_>,
+        typed: &[Option<&str>],
+    ) -> Result<Clock, Failure> {
+        let local = typed.iter().flatten().find(|typed| Clock::needs_zone(typed));
+        let (None, Some(local)) = (&self.tz, local) else {
+            return Clock::of(self.tz.as_deref().unwrap_or_default());
+        };
+        match &Vec::from_iter(selection.zones(context).await?)[..] {
+            [] => Ok(Clock::utc()),
+            [shared] => Clock::of(shared),
+            [one, other, ..] => Err(Failure::usage(format!(
+                "`{local}` needs a zone, because the schedules have several, such as {one} and {other}: add --tz {one}"
+            ))),
+        }
+    }
+
+    /// The clock by which times are shown: that of `--tz`, that which the named schedules share, or UTC.
+    pub(crate) async fn clock(&self, context: &Context, names: &[String]) -> Result<Clock, Failure> {
+        if self.tz.is_some() || names.is_empty() {
+            return Clock::of(self.tz.as_deref().unwrap_or_default());
+        }
+        let zones = Selection::of(context, names, None).zones(context).await.unwrap_or_default();
+        Clock::of(zones.first().filter(|_| zones.len() == 1).map_or("", String::as_str))
+    }
 }
 
 /// The value of `--since`. People write a time there, too.
@@ -45,11 +132,11 @@ impl Since {
 }
 
 impl RangeArgs {
-    /// Reads the start and the end. `schedules` are the names that the user gave.
+    /// Reads the start and the end.
     pub(crate) async fn read(
         &self,
         context: &Context,
-        schedules: &[String],
+        selection: &Selection<'_>,
     ) -> Result<[Option<prost_types::Timestamp>; 2], Failure> {
         let (from, back) = match &self.since {
             Some(Since::From(typed)) => (Some(typed.as_str()), None),
@@ -57,38 +144,11 @@ impl RangeArgs {
             None => (self.from.as_deref(), None),
         };
         let typed = [from, self.to.as_deref()];
-        let is_short = |typed: &str| Clock::utc().is_short(typed);
-        let has_short = typed.into_iter().flatten().any(is_short);
-        let clock = self.clock(context, if has_short { schedules } else { &[] }).await?;
-        // A whole time keeps its meaning, whatever the other end is.
-        let in_utc = |typed: &str| {
-            let at =
-                parse_time(typed, &TimeZone::utc()).ok().filter(|_| self.tz.is_none() && !is_short(typed));
-            at.map_or_else(|| typed.to_owned(), format_time)
-        };
-        let typed = typed.map(|typed| typed.map(in_utc));
-        let [from, to] = clock.read_range(typed.each_ref().map(Option::as_deref))?;
+        let [from, to] = self.zone.clock_for(context, selection, &typed).await?.read_range(typed)?;
         let ago = |length: Duration| {
-            to.unwrap_or(clock.now).saturating_sub(i64::try_from(length.as_millis()).unwrap_or(i64::MAX))
+            to.unwrap_or_else(text::now_millis)
+                .saturating_sub(i64::try_from(length.as_millis()).unwrap_or(i64::MAX))
         };
         Ok([from.or(back.map(ago)), to].map(|at| at.map(text::timestamp)))
-    }
-
-    /// The clock of `--tz`, or else that of the schedules.
-    pub(crate) async fn clock(&self, context: &Context, schedules: &[String]) -> Result<Clock, Failure> {
-        match &self.tz {
-            Some(zone) => Clock::of(zone),
-            None => clock_of(context, schedules).await,
-        }
-    }
-}
-
-/// The clock of the only schedule that the user has named. Several, none or a deleted one have UTC.
-pub(crate) async fn clock_of(context: &Context, schedules: &[String]) -> Result<Clock, Failure> {
-    let [name] = schedules else { return Ok(Clock::utc()) };
-    match context.client()?.get_schedule(pb::GetScheduleRequest { name: context.schedule(name)? }).await {
-        Ok(schedule) => Clock::of(belfry_schedule::after::zone(&schedule)),
-        Err(ClientError::NotFound(_) | ClientError::InvalidArgument(_)) => Ok(Clock::utc()),
-        Err(error) => Err(error.into()),
     }
 }

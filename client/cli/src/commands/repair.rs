@@ -12,7 +12,7 @@ use pb::consequence::Kind as Effect;
 use pb::repair_request::{Mode, Verdict};
 
 use super::common::{self, ActorArgs, CheckArgs, Selector, ask};
-use super::range::RangeArgs;
+use super::range::{RangeArgs, Selection};
 use super::{Context, consequences, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant;
@@ -85,7 +85,7 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             pages.extend(plan(&client, request, asks && consequences::can_ask()).await?);
         }
         check_scope(context, &client, args, &pages).await?;
-        show(context, &args.range.clock(context, shown_for(context, args)).await?, &pages)?;
+        show(context, &args.range.zone.clock(context, shown_for(context, args)).await?, &pages)?;
         if args.names.is_empty() && args.selector.is_none() {
             scope::mention_other_repairs(context, &client).await;
         }
@@ -195,7 +195,8 @@ fn name_repairs(page: &pb::RepairResponse) {
 /// One request for each namespace of the names.
 async fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairRequest>, Failure> {
     args.selector.iter().try_for_each(common::check_narrow)?;
-    let [from_time, to_time] = args.range.read(context, &args.names).await?;
+    let [from_time, to_time] =
+        args.range.read(context, &Selection::of(context, &args.names, args.selector.as_ref())).await?;
     if args.restored && args.done && from_time.and(to_time).is_none() {
         return Err(Failure::usage(
             "--restored --done needs --from and --to: the time in which all work was done",
@@ -366,10 +367,10 @@ fn widen(
 fn ask_for_verdict(run: &str) -> io::Result<Option<Resolution>> {
     loop {
         let run = text::printable(&names::shown(run));
-        match ask(&format!("{run} is UNKNOWN. Did it run? [did-run/failed/did-not-run/leave]"))?.as_str() {
-            "did-run" => return Ok(Some(Resolution::Succeeded)),
-            "failed" => return Ok(Some(Resolution::Failed)),
-            "did-not-run" => return Ok(Some(Resolution::DidNotRun)),
+        match ask(&format!("{run} is UNKNOWN. Was its work done? [done/partly/not-at-all/leave]"))?.as_str() {
+            "done" => return Ok(Some(Resolution::Succeeded)),
+            "partly" => return Ok(Some(Resolution::Failed)),
+            "not-at-all" => return Ok(Some(Resolution::DidNotRun)),
             "leave" | "" => return Ok(None),
             _other => prose("Check whether its work was done, then type one of the four answers."),
         }

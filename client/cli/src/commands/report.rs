@@ -12,7 +12,8 @@ use clap::Args;
 use pb::report_runs_response::Verdict;
 use serde::Serialize;
 
-use super::range::RangeArgs;
+use super::common::Selector;
+use super::range::{RangeArgs, Selection};
 use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::output::view::{ConcernView, Instant, OutcomesView, ScheduleReportView};
@@ -185,7 +186,7 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
     let clock = match context.printer.is_table() {
-        true => args.range.clock(context, args.schedule.as_slice()).await?,
+        true => args.range.zone.clock(context, args.schedule.as_slice()).await?,
         false => Clock::utc(),
     };
     context
@@ -206,15 +207,22 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 }
 
 async fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest, Failure> {
-    let [from_time, to_time] = args.range.read(context, args.schedule.as_slice()).await?;
+    let parent = match &args.schedule {
+        Some(schedule) => context.schedule(schedule)?,
+        // Look at all namespaces: an engineer who was just woken may not know the right one.
+        None if !context.global.names_namespace => "namespaces/-/schedules/-".to_owned(),
+        None => context.schedule("-")?,
+    };
+    let selector = Selector::parse(&args.selector).ok();
+    let selection = Selection {
+        names: args.schedule.as_slice(),
+        selector: selector.as_ref(),
+        parent: format!("namespaces/{}", text::namespace_of(&parent)),
+    };
+    let [from_time, to_time] = args.range.read(context, &selection).await?;
     let end = to_time.as_ref().map_or_else(text::now_millis, text::millis);
     Ok(pb::ReportRunsRequest {
-        parent: match &args.schedule {
-            Some(schedule) => context.schedule(schedule)?,
-            // Look at all namespaces: an engineer who was just woken may not know the right one.
-            None if !context.global.names_namespace => "namespaces/-/schedules/-".to_owned(),
-            None => context.schedule("-")?,
-        },
+        parent,
         selector: args.selector.clone(),
         from_time: from_time.or(Some(text::timestamp(end - USUAL_RANGE_MS))),
         to_time,

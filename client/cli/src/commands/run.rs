@@ -10,7 +10,7 @@ use belfry_sdk::{Client, pb};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use super::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
-use super::range::RangeArgs;
+use super::range::{RangeArgs, Selection};
 use super::{Context, common, converse, watch};
 use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::exit::Failure;
@@ -175,7 +175,9 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let parent = context.schedule(args.schedule.as_deref().unwrap_or("-"))?;
     let states = read_states(&args.states);
     let selector = args.selector.clone();
-    let [from_time, to_time] = args.range.read(context, args.schedule.as_slice()).await?;
+    let labels = common::Selector::parse(&selector).ok();
+    let selection = Selection::of(context, args.schedule.as_slice(), labels.as_ref());
+    let [from_time, to_time] = args.range.read(context, &selection).await?;
     let request = pb::ListRunsRequest {
         parent: parent.clone(),
         states: states.clone(),
@@ -221,8 +223,8 @@ async fn watch_runs(context: &Context, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 async fn get(context: &Context, args: &GetArgs) -> Result<(), Failure> {
-    let name = context.run(&args.run)?;
     let client = context.client()?;
+    let name = subject::run(context, &args.run).await?;
     let mut run = RunView::from(client.get_run(pb::GetRunRequest { name: name.clone() }).await?);
     if let Some((schedule, _)) = name.rsplit_once("/runs/") {
         // The limit of attempts is worth showing, but not worth a failure.
@@ -234,12 +236,14 @@ async fn get(context: &Context, args: &GetArgs) -> Result<(), Failure> {
 }
 
 async fn cancel(context: &Context, args: &CancelArgs) -> Result<(), Failure> {
-    let names: Vec<String> = args.runs.iter().map(|run| context.run(run)).collect::<Result<_, _>>()?;
+    let (client, mut names) = (context.client()?, Vec::new());
+    for run in &args.runs {
+        names.push(subject::run(context, run).await?);
+    }
     let is_one = names.len() == 1;
     if !is_one && !args.request.id().is_empty() {
         return Err(Failure::usage("--request-id works with only one run"));
     }
-    let client = context.client()?;
     let cancel = async |name: &String, flags: Flags| {
         let request = pb::CancelRunRequest {
             name: name.clone(),
@@ -280,7 +284,7 @@ async fn resolve(context: &Context, args: &ResolveArgs) -> Result<(), Failure> {
         (false, false) => Outcome::DidNotRun,
     };
     let request = pb::ResolveRunRequest {
-        name: context.run(&args.run)?,
+        name: subject::run(context, &args.run).await?,
         outcome: outcome.into(),
         reason: args.reason.clone(),
         actor: args.actor.name(),

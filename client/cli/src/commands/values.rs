@@ -50,10 +50,6 @@ impl Named {
     pub(crate) fn get(&self) -> Option<&str> {
         self.0.as_deref()
     }
-
-    pub(crate) fn all(names: &[Self]) -> impl Iterator<Item = &str> {
-        names.iter().filter_map(Self::get)
-    }
 }
 
 impl FromStr for Named {

@@ -85,34 +85,97 @@ fn an_edit_keeps_the_other_variables_unless_the_person_drops_them() {
         "echo \"seen $A$B$C$D\"",
     ]);
     let seen = || dev.at_terminal("schedule trigger purge --wait", 80);
-    let asked = dev.typed("schedule set purge --env B=2", 80, "\n");
-    assert!(asked.contains("This would remove A, because --env replaces"), "{asked}");
-    assert!(seen().contains("seen 12\nSucceeded in "), "{}", seen());
-    assert_eq!(
-        succeed(&dev, "schedule set purge --merge --env B=3 --env C=4").stderr.matches("remove").count(),
-        0
-    );
-    assert!(seen().contains("seen 134\n"));
-    dev.typed("schedule set purge --env B=3 --env C=4", 80, "n\n");
-    assert!(seen().contains("seen 34\n"));
-    let script = succeed(&dev, "schedule set purge --env D=5");
-    assert!(script.stderr.contains("warning: this removes B, C, because --env"), "{}", script.stderr);
-    assert!(seen().contains("seen 5\n"));
-
-    succeed(&dev, "schedule create yearly --cron @yearly --env A=1 --command true");
-    dev.typed("schedule set yearly --cron @monthly --env B=2", 80, "\n");
-    let kept = succeed(&dev, "schedule get yearly -o json").stdout;
-    assert!(kept.contains(r#""A":"1""#) && !kept.contains("@yearly"), "{kept}");
+    for (flags, expected) in [("B=2", "12"), ("B=3 --env C=4", "134"), ("A-", "34"), ("none --env D=5", "5")]
+    {
+        succeed(&dev, &format!("schedule set purge --env {flags}"));
+        assert!(seen().contains(&format!("seen {expected}\nSucceeded in ")), "{flags}: {}", seen());
+    }
 
     for (set, flag, old, new) in [
-        ("namespace set shop", "--pools", "a", "b"),
+        ("namespace set shop", "--pools", "erp", "gpu"),
         ("calendar set closed", "--day", "2099-01-01", "2099-01-02"),
         ("channel set ops --webhook http://127.0.0.1:9", "--every-run", "failed", "output"),
     ] {
-        succeed(&dev, &format!("{set} {flag} {old}"));
-        dev.typed(&format!("{set} {flag} {new}"), 80, "y\n");
-        let script = succeed(&dev, &format!("{set} {flag} {new}"));
-        assert!(script.stderr.contains(&format!("this removes {old}, because {flag}")), "{}", script.stderr);
+        let after = |value: &str| {
+            let shown = succeed(&dev, &format!("{set} {flag} {value} -o json")).stdout.to_lowercase();
+            [old, new].map(|entry| shown.contains(&format!("\"{entry}\"")))
+        };
+        assert_eq!(
+            [after(old), after(new), after(&format!("{old}-"))],
+            [[true, false], [true, true], [false, true]]
+        );
+    }
+}
+
+/// Checks ZONE-1.
+#[belfry_limit::test]
+fn a_typed_time_is_in_the_zone_that_the_schedules_share() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    for (name, zone, team) in [("a", "Asia/Tokyo", "x"), ("b", "Asia/Tokyo", "x"), ("c", "UTC", "y")] {
+        succeed(
+            &dev,
+            &format!("schedule create {name} --cron @yearly --tz {zone} --label team={team} --command true"),
+        );
+    }
+    let pause = "schedule pause --reason r --yes --dry-run -o json --until 2099-01-01T09:00";
+    for (selection, until) in
+        [("a", "00:00"), ("a b", "00:00"), ("-l team=x", "00:00"), ("c", "09:00"), ("a c --tz CET", "08:00")]
+    {
+        let paused = succeed(&dev, &format!("{pause} {selection}")).stdout;
+        assert!(paused.contains(&format!("2099-01-01T{until}:00Z")), "{selection}: {paused}");
+    }
+    for line in [&format!("{pause} a c"), "report --from 2020-01-01T09:00", "run list --since yesterday"] {
+        let refused = dev.run(&line.split(' ').collect::<Vec<_>>());
+        assert!(refused.code == Some(2) && refused.stderr.contains("add --tz"), "{line}: {}", refused.stderr);
+    }
+    succeed(&dev, "run list --from 2020-01-01T09:00:00Z");
+}
+
+#[belfry_limit::test]
+fn a_setting_that_cannot_work_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    succeed(&dev, "schedule create a --cron @yearly --attempt-timeout 1h --command true");
+    succeed(&dev, "channel set ops --webhook http://127.0.0.1:9 --remind 1h");
+    for (line, words) in [
+        ("schedule set a --warn-after 2h", "after the attempt is killed"),
+        ("schedule set a --at 2099-01-01T09:00", "would end the recurrence"),
+        ("schedule set a --env export\tA=1", "has white space"),
+        ("schedule set a --timeout 4h --priority 1", "--attempt-timeout"),
+        ("schedule pause -l team=typo --reason r --yes", "has the labels team=typo"),
+        ("channel set pager --alertmanager http://127.0.0.1:9 --remind 1h", "repeat_interval"),
+        ("channel set ops --slack http://127.0.0.1:9", "one receiver"),
+    ] {
+        let refused = dev.run(&line.split(' ').collect::<Vec<_>>());
+        assert!(refused.code != Some(0) && refused.stderr.contains(words), "{line}: {}", refused.stderr);
+    }
+    assert!(succeed(&dev, "schedule get a -o json").stdout.contains(r#""generation":1"#));
+}
+
+#[belfry_limit::test]
+fn health_follows_the_next_run_whoever_holds_the_pause() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    for line in [
+        "schedule create load --cron @yearly --command true",
+        "schedule create follower --after load --command true",
+        "schedule create shards --cron @yearly --each a,b --command true",
+        "schedule create pooled --cron @yearly --pool erp --command true",
+        "schedule create flaky --by-hand --retries 1 --retry-backoff 1h --command false",
+        "schedule pause load shards@a shards@b --reason r",
+        "pool pause erp --reason r",
+        "schedule trigger flaky",
+    ] {
+        succeed(&dev, line);
+    }
+    let has = |name: &str, health: &str| {
+        let list = succeed(&dev, "schedule list").stdout;
+        list.lines().any(|line| line.starts_with(name) && line.contains(health))
+    };
+    assert!(["follower", "shards", "pooled"].iter().all(|name| has(name, "Paused")));
+    while !has("flaky", "Retrying") {
+        std::thread::sleep(std::time::Duration::from_millis(100));
     }
 }
 
@@ -204,9 +267,15 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
         1
     );
 
-    // A whole time stays UTC beside a short one.
+    // A whole time is in the same zone as a short one.
     let later = succeed(&dev, "run list nightly --from 2026-02-28T20:00 --to 2026-03-03 -o name").stdout;
-    assert!(!later.contains("20260228"), "{later}");
+    assert!(later.contains("20260228"), "{later}");
+
+    for verb in ["run get", "logs"] {
+        ["2026-03-01", "2026-03-01T00:30"]
+            .iter()
+            .for_each(|time| drop(succeed(&dev, &format!("{verb} nightly@{time}"))));
+    }
 
     succeed(&dev, "schedule resume twice");
     succeed(&dev, "backfill create twice --from 2026-03-01 --to 2026-03-02 --reason past --wait");
@@ -254,7 +323,7 @@ fn an_export_is_short_and_makes_the_same_schedules_in_another_cluster() {
     assert_eq!(succeed(&one, "export -N ops").stdout, tick);
 
     for name in ["open", "closed", "frozen"] {
-        succeed(&one, &format!("calendar set {name} --add-day *-0{}-01", if name == "open" { 2 } else { 3 }));
+        succeed(&one, &format!("calendar set {name} --day *-0{}-01", if name == "open" { 2 } else { 3 }));
     }
     let upstream = ["extract", "rates", "load"].map(|name| format!("{name}: --cron @yearly --handler h"));
     let by_owes =

@@ -91,7 +91,7 @@ impl Entries<'_> {
         };
         let name = calendar.name.trim_start_matches("namespaces/").replacen("/calendars/", "/", 1);
         Some(format!(
-            "the calendar keeps days off that the file lacks ({}{more}): remove each one that was moved or cancelled, as in `belfry calendar set {name} --remove-day {}`",
+            "the calendar keeps days off that the file lacks ({}{more}): remove each one that was moved or cancelled, as in `belfry calendar set {name} --day {}-`",
             shown.join(", "),
             shown[0]
         ))
@@ -281,7 +281,7 @@ mod tests {
             if let Some(day) = lacking {
                 assert!(said.contains(&format!("({day})")), "{said}");
                 assert!(
-                    said.contains(&format!("`belfry calendar set shop/holidays --remove-day {day}`")),
+                    said.contains(&format!("`belfry calendar set shop/holidays --day {day}-`")),
                     "{said}"
                 );
             }

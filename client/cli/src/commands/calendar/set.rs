@@ -1,7 +1,5 @@
 //! `belfry calendar set`.
 
-use std::str::FromStr;
-
 use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::TimeZone;
 use clap::Args;
@@ -10,7 +8,7 @@ use super::show;
 use crate::commands::Context;
 use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::documents::{self, ChangeArgs};
-use crate::commands::entries::{Editor, Entries};
+use crate::commands::entries::{self, Change};
 use crate::commands::lists::List;
 use crate::exit::Failure;
 
@@ -18,31 +16,16 @@ use crate::exit::Failure;
 pub(crate) struct SetArgs {
     /// The calendar, as NAME or NAMESPACE/NAME.
     name: String,
-    /// Exactly these days: 2026-12-25, or *-12-25 for every year, or @FILE, or none; repeatable or comma-separated.
+    /// Add this day: 2026-12-25, or *-12-25 for every year, or @FILE; repeatable or comma-separated.
     #[arg(long, value_name = "DAY", value_parser = List::of_days)]
     day: Vec<List>,
-    /// Add this day.
-    #[arg(long, value_name = "DAY", value_parser = List::of_days, conflicts_with = "day")]
-    add_day: Vec<List>,
-    /// Remove this day.
-    #[arg(long, value_name = "DAY", value_parser = List::of_days, conflicts_with = "day")]
-    remove_day: Vec<List>,
     /// Declare this date a working day, even on a weekend.
     #[arg(long, value_name = "DATE", value_parser = List::of_days)]
-    add_working_day: Vec<List>,
-    /// Remove this declared working day.
-    #[arg(long, value_name = "DATE", value_parser = List::of_days)]
-    remove_working_day: Vec<List>,
-    /// Exactly these periods: 2026-11-27T18:00/2026-11-30T06:00 in the calendar's zone, or two instants, or 'SAT
-    /// 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day, or none.
-    #[arg(long, value_name = "START/END", value_delimiter = ',')]
-    period: Vec<Period>,
-    /// Add this period.
-    #[arg(long, value_name = "START/END", value_delimiter = ',', conflicts_with = "period")]
-    add_period: Vec<Period>,
-    /// Remove this period.
-    #[arg(long, value_name = "START/END", value_delimiter = ',', conflicts_with = "period")]
-    remove_period: Vec<Period>,
+    working_day: Vec<List>,
+    /// Add this period: 2026-11-27T18:00/2026-11-30T06:00 in the calendar's zone, or two instants, or 'SAT
+    /// 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day.
+    #[arg(long, value_name = "START/END", value_delimiter = ',', value_parser = period)]
+    period: Vec<Change<pb::calendar::Period>>,
     /// Time zone of the days and periods, or none for that of each schedule that uses the calendar.
     #[arg(long, value_name = "ZONE")]
     tz: Option<String>,
@@ -58,66 +41,36 @@ pub(crate) struct SetArgs {
     yes: YesArgs,
 }
 
-/// A period, or `none`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Period(Option<(String, String)>);
-
-impl FromStr for Period {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once('/') {
-            Some((start, end)) => Ok(Self(Some((start.trim().to_owned(), end.trim().to_owned())))),
-            None if text == "none" => Ok(Self(None)),
-            None => Err("write START/END, as in 2026-11-27T18:00/2026-11-30T06:00, or none".to_owned()),
+fn period(typed: &str) -> Result<Change<pb::calendar::Period>, String> {
+    Change::parse(typed, |period| match period.split_once('/') {
+        Some((start, end)) => {
+            Ok(pb::calendar::Period { start: start.trim().to_owned(), end: end.trim().to_owned() })
         }
-    }
-}
-
-impl Period {
-    fn all(periods: &[Self]) -> impl Iterator<Item = pb::calendar::Period> + '_ {
-        periods
-            .iter()
-            .filter_map(|Self(period)| period.clone())
-            .map(|(start, end)| pb::calendar::Period { start, end })
-    }
+        None => Err("write START/END, as in 2026-11-27T18:00/2026-11-30T06:00".to_owned()),
+    })
 }
 
 impl SetArgs {
     fn is_empty(&self) -> bool {
-        let days = self.day.len() + self.add_day.len() + self.remove_day.len();
-        let periods = self.period.len() + self.add_period.len() + self.remove_period.len();
-        let working_days = self.add_working_day.len() + self.remove_working_day.len();
-        days + working_days + periods == 0
+        self.day.len() + self.working_day.len() + self.period.len() == 0
             && self.tz.is_none()
             && self.until.is_none()
             && self.description.is_none()
     }
 
-    fn apply(&self, calendar: &mut pb::Calendar, entries: &mut Entries) -> Result<(), Failure> {
-        let [days, added, removed] = [&self.day, &self.add_day, &self.remove_day].map(|it| List::joined(it));
-        let named = |days: &[String]| days.iter().filter(|day| *day != "none").cloned().collect::<Vec<_>>();
-        if !self.day.is_empty() {
-            entries.replace("--day", &mut calendar.days, named(&days), String::clone);
-        }
-        if !self.period.is_empty() {
-            let name = |period: &pb::calendar::Period| format!("{}/{}", period.start, period.end);
-            entries.replace("--period", &mut calendar.periods, Period::all(&self.period).collect(), name);
-        }
-        add(&mut calendar.days, named(&added));
-        add(&mut calendar.periods, Period::all(&self.add_period));
-        for day in &List::joined(&self.remove_working_day) {
-            remove(&mut calendar.working_days, day, day)?;
-        }
+    fn apply(&self, calendar: &mut pb::Calendar) -> Result<(), Failure> {
+        let days = List::joined(&self.day);
+        entries::edit("--day", &mut calendar.days, &days, String::clone)?;
+        let name = |period: &pb::calendar::Period| format!("{}/{}", period.start, period.end);
+        entries::edit("--period", &mut calendar.periods, &self.period, name)?;
         // A working day would override the new day off.
-        calendar.working_days.retain(|day| !days.contains(day) && !added.contains(day));
-        add(&mut calendar.working_days, List::joined(&self.add_working_day));
-        for day in &removed {
-            remove(&mut calendar.days, day, day)?;
-        }
-        for period in Period::all(&self.remove_period) {
-            remove(&mut calendar.periods, &period, &format!("{}/{}", period.start, period.end))?;
-        }
+        calendar.working_days.retain(|day| !days.contains(&Change::Put(day.clone())));
+        entries::edit(
+            "--working-day",
+            &mut calendar.working_days,
+            &List::joined(&self.working_day),
+            String::clone,
+        )?;
         if let Some(zone) = &self.tz {
             calendar.time_zone = if zone == "none" { String::new() } else { zone.clone() };
         }
@@ -131,37 +84,13 @@ impl SetArgs {
     }
 }
 
-fn add<T: PartialEq>(entries: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
-    for entry in more {
-        if !entries.contains(&entry) {
-            entries.push(entry);
-        }
-    }
-}
-
-/// Removes an entry. A missing one is an error, because the calendar may have it in another form.
-fn remove<T: PartialEq>(entries: &mut Vec<T>, entry: &T, text: &str) -> Result<(), Failure> {
-    let before = entries.len();
-    entries.retain(|other| other != entry);
-    match entries.len() < before {
-        true => Ok(()),
-        false => Err(Failure::usage(format!(
-            "{text} is not in the calendar: `belfry calendar get` shows its contents"
-        ))),
-    }
-}
-
 pub(super) async fn run(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     if args.is_empty() {
         return Err(Failure::usage(
             "nothing to change: give at least one flag, see `belfry calendar set --help`",
         ));
     }
-    let editor = Editor::new("--add-day or --add-period", &args.yes.consent(args.change.check.dry_run));
-    let edit = |calendar: &mut pb::Calendar| {
-        editor.edit(calendar, |calendar, entries| args.apply(calendar, entries))
-    };
-    change(context, &args.name, &args.change, args.yes, edit).await
+    change(context, &args.name, &args.change, args.yes, |calendar| args.apply(calendar)).await
 }
 
 /// Changes a calendar or creates it, and shows it.
@@ -223,33 +152,29 @@ mod tests {
             time_zone: "Europe/Berlin".into(),
             ..Default::default()
         };
-        line.args.apply(&mut calendar, &mut Entries::default()).map(|()| calendar)
+        line.args.apply(&mut calendar).map(|()| calendar)
     }
 
     #[test]
     fn a_working_day_ends_when_it_is_removed_or_becomes_a_day_off() {
-        for flag in ["--remove-working-day", "--add-day", "--day"] {
-            let mut calendar = changed(&["--add-working-day", "2027-02-20,2027-02-27"]).unwrap();
-            Line::parse_from(["x", "holidays", flag, "2027-02-20"])
-                .args
-                .apply(&mut calendar, &mut Entries::default())
-                .unwrap();
+        for flag in ["--working-day=2027-02-20-", "--day=2027-02-20"] {
+            let mut calendar = changed(&["--working-day", "2027-02-20,2027-02-27"]).unwrap();
+            Line::parse_from(["x", "holidays", flag]).args.apply(&mut calendar).unwrap();
             assert_eq!(calendar.working_days, ["2027-02-27"], "{flag}");
         }
     }
 
     #[test]
     fn days_and_periods_are_replaced_added_and_removed() {
-        assert_eq!(changed(&["--day", "2027-01-01,*-05-01"]).unwrap().days, ["2027-01-01", "*-05-01"]);
+        assert_eq!(changed(&["--day", "none,2027-01-01,*-05-01"]).unwrap().days, ["2027-01-01", "*-05-01"]);
         assert_eq!(changed(&["--day", "none"]).unwrap().days, [""; 0]);
-        let added = changed(&["--add-day", "*-05-01", "--add-day", "2026-12-25"]).unwrap();
+        let added = changed(&["--day", "*-05-01", "--day", "2026-12-25"]).unwrap();
         assert_eq!(added.days, ["2026-12-25", "*-05-01"]);
-        assert_eq!(changed(&["--add-period", "c/d"]).unwrap().periods.len(), 2);
+        assert_eq!(changed(&["--period", "c/d"]).unwrap().periods.len(), 2);
         assert_eq!(changed(&["--period", "none"]).unwrap().periods, []);
-        let removed =
-            changed(&["--remove-day", "2026-12-25", "--remove-period", "a/b", "--tz", "none"]).unwrap();
+        let removed = changed(&["--day", "2026-12-25-", "--period", "a/b-", "--tz", "none"]).unwrap();
         assert_eq!(removed, pb::Calendar::default());
-        let missing = changed(&["--remove-day", "2026-12-26"]).unwrap_err().to_string();
-        assert!(missing.starts_with("2026-12-26 is not in the calendar"), "{missing}");
+        let missing = changed(&["--day", "2026-12-26-"]).unwrap_err().to_string();
+        assert!(missing.ends_with("2026-12-26: it is not there"), "{missing}");
     }
 }

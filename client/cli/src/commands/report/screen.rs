@@ -120,7 +120,7 @@ fn verdict_in_words(report: &Report) -> String {
                 report.incomplete.join(" ").trim_end_matches('.')
             )
         }
-        (false, _) => "NOT CLEAN: something needs attention now".to_owned(),
+        (false, _) => "NOT CLEAN: something needs attention".to_owned(),
     }
 }
 

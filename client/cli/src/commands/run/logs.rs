@@ -7,6 +7,7 @@ use clap::Args;
 use pb::run::State;
 
 use super::Pages;
+use super::subject;
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -19,7 +20,7 @@ const ROWS_MAX: u32 = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
-    /// A schedule or SCHEDULE@ITEM, for its run that began last; or a run, as SCHEDULE/RUN.
+    /// A schedule or SCHEDULE@ITEM, for its run that began last; or a run, as SCHEDULE/RUN or SCHEDULE@TIME.
     #[arg(value_name = "SCHEDULE|RUN")]
     run: String,
     /// Follow the output until the run has ended. Prefers a run that is running or waiting.
@@ -29,8 +30,10 @@ pub(crate) struct LogsArgs {
 
 pub(super) async fn logs(context: &Context, args: &LogsArgs) -> Result<(), Failure> {
     let name = match context.schedule(&args.run) {
-        Ok(schedule) => newest_run(context, schedule, args).await?,
-        Err(_) => context.run(&args.run)?,
+        Ok(schedule) if !subject::has_time(context, &context.client()?, &args.run).await => {
+            newest_run(context, schedule, args).await?
+        }
+        Ok(_) | Err(_) => subject::run(context, &args.run).await?,
     };
     let mut outputs =
         context.client()?.tail_run(pb::TailRunRequest { name: name.clone(), ..Default::default() });

@@ -1,4 +1,4 @@
-//! Finds the run that a person means by SCHEDULE@TIME, for `why` and `run repeat`.
+//! Finds the run that a person means by SCHEDULE@TIME.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use belfry_sdk::{Client, pb};
 use belfry_timing::{format_clock, format_time};
 
 use crate::commands::Context;
-use crate::commands::range::clock_of;
+use crate::commands::range::{Selection, ZoneArgs};
 use crate::exit::{Exit, Failure};
 use crate::output::prose;
 use crate::times::{Clock, Toward};
@@ -37,7 +37,9 @@ pub(crate) async fn question(context: &Context, client: &Client, subject: &str) 
     if !Clock::utc().is_short(typed) || typed.get(2..3) == Some(":") {
         return Ok(asking(name, typed.to_owned()));
     }
-    let clock = clock_of(context, &[schedule.to_owned()]).await?;
+    let clock = ZoneArgs::default()
+        .clock_for(context, &Selection::of(context, std::slice::from_ref(&name), None), &[Some(typed)])
+        .await?;
     let Some(day) = clock.day(typed) else {
         return Ok(asking(name, format_time(clock.read(typed, Toward::Past)?)));
     };
@@ -48,7 +50,16 @@ pub(crate) async fn question(context: &Context, client: &Client, subject: &str) 
     Ok(Question { crowded_day: (instants.len() > 1).then_some(day), ..asking(name, format_time(at)) })
 }
 
-/// The resource name of the one run that a person means.
+/// The resource name of a run that is given as SCHEDULE/RUN or SCHEDULE@TIME.
+pub(super) async fn run(context: &Context, subject: &str) -> Result<String, Failure> {
+    // The id of a run has no `@`.
+    match text::short_name(subject).contains('@') {
+        true => Box::pin(run_name(context, &context.client()?, subject)).await,
+        false => context.run(subject),
+    }
+}
+
+/// Does as [`run`], and tells a person who names only a schedule how to name its run.
 pub(super) async fn run_name(context: &Context, client: &Client, subject: &str) -> Result<String, Failure> {
     let as_run = context.run(subject);
     // NAMESPACE/NAME has the form of a run, too. The id of a run has no `@`.
@@ -93,6 +104,13 @@ pub(super) async fn run_name(context: &Context, client: &Client, subject: &str) 
             format!("{} `belfry backfill create` runs instants that have no run", answer.headline),
         )),
     }
+}
+
+/// Reports whether a name that could be SCHEDULE@ITEM has a time in place of the item.
+pub(super) async fn has_time(context: &Context, client: &Client, subject: &str) -> bool {
+    with_time(context, client, subject)
+        .await
+        .is_some_and(|(_, typed)| typed.contains(':') || Clock::utc().is_short(typed))
 }
 
 /// Splits SCHEDULE@TIME. `None` if the last `@` is followed by an item, or by a run of one.

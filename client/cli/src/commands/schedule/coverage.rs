@@ -9,7 +9,7 @@ use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Flags, said};
-use crate::commands::range::RangeArgs;
+use crate::commands::range::{RangeArgs, Selection};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};
@@ -42,7 +42,8 @@ pub(crate) struct DismissArgs {
 
 pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), Failure> {
     let name = context.schedule(&args.name)?;
-    let [from_time, to_time] = args.range.read(context, std::slice::from_ref(&args.name)).await?;
+    let [from_time, to_time] =
+        args.range.read(context, &Selection::of(context, std::slice::from_ref(&args.name), None)).await?;
     let request = pb::GetCoverageRequest { name: name.clone(), from_time, to_time };
     let client = context.client()?;
     let mut coverage = client.get_coverage(request).await?;
@@ -94,7 +95,7 @@ fn cells(period: &pb::Period) -> Vec<Cell> {
 
 pub(super) async fn dismiss(context: &Context, args: &DismissArgs) -> Result<(), Failure> {
     args.schedules.check("", &args.request)?;
-    let [from_time, to_time] = args.range.read(context, &args.schedules.names).await?;
+    let [from_time, to_time] = args.range.read(context, &args.schedules.selection(context)).await?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let verb = "dismiss the owed periods of";
     let matched = args.schedules.resolve(context, &client, verb, Asks::AboutSelections, dry_run).await?;

@@ -11,7 +11,6 @@ use super::{herd, moved, show_changed, show_changed_with};
 use crate::commands::Context;
 use crate::commands::common::RequestArgs;
 use crate::commands::consequences::{Flags, YesArgs, said};
-use crate::commands::entries::MergeArgs;
 use crate::exit::Failure;
 use crate::output::{prose, warning};
 use crate::{names, text};
@@ -41,12 +40,10 @@ pub(crate) struct SetArgs {
     name: String,
     #[command(flatten)]
     definition: DefinitionArgs,
-    #[command(flatten)]
-    merge: MergeArgs,
     /// Go back to the definition of an earlier generation, as `belfry schedule history` shows them, or of a time. A
     /// deleted schedule is created again.
-    #[arg(long, value_name = "GENERATION|TIME", value_parser = AsOf::parse)]
-    as_of: Option<AsOf>,
+    #[arg(long, value_name = "GENERATION|TIME")]
+    as_of: Option<String>,
     /// Accept one --at or --at-local that has passed: it runs at once.
     #[arg(long)]
     allow_past: bool,
@@ -120,8 +117,10 @@ pub(crate) async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure
         ));
     }
     let client = context.client()?;
-    let schedule = match args.as_of {
-        Some(as_of) => Box::pin(go_back(&client, &name, as_of, args)).await?,
+    let schedule = match &args.as_of {
+        Some(typed) => {
+            Box::pin(go_back(&client, &name, AsOf::read(context, &name, typed).await?, args)).await?
+        }
         None => Box::pin(change(&client, &name, args)).await?,
     };
     warn_of_unmet_labels(&client, &schedule).await;
@@ -171,14 +170,12 @@ async fn agreed(
 /// Reads, changes and writes the schedule. Without `--etag` the write is bound to the state that was read,
 /// and a conflict starts it again: no concurrent change is lost.
 async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Schedule, Failure> {
-    let editor = args.merge.editor(&args.yes.consent(args.dry_run));
     let mut tries = 0;
     loop {
         tries += 1;
         let mut schedule = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
         let before = schedule.clone();
-        let paths =
-            editor.edit(&mut schedule, |schedule, entries| args.definition.apply(schedule, entries))?;
+        let paths = args.definition.apply(&mut schedule)?;
         if let Some(etag) = &args.etag {
             schedule.etag.clone_from(etag);
         }
@@ -200,6 +197,14 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
                 if args.etag.is_none() && args.request.id().is_empty() && tries < TRIES_MAX => {}
             result => {
                 let after = result?;
+                if let Some(former) = before.timing.as_ref().filter(|it| it.include.len() > 1)
+                    && after.timing.as_ref().is_some_and(|timing| timing.include != former.include)
+                {
+                    prose(&format!(
+                        "the new timing replaces {}",
+                        belfry_schedule::words::timing::short(former)
+                    ));
+                }
                 if leaves_waiting_run(&before, &after) {
                     let shown = names::shown(name);
                     warning(&format!(

@@ -6,11 +6,13 @@ use serde::Serialize;
 
 use super::NameArgs;
 use crate::commands::apply::change_rows;
+use crate::commands::range::{Selection, ZoneArgs};
 use crate::commands::{Context, audit};
 use crate::exit::{Exit, Failure};
 use crate::output::view::{ChangeView, Instant};
 use crate::output::{Cell, Printer, Table, prose};
 use crate::text;
+use crate::times::Toward;
 
 /// Calls that change the schedule itself, or settle its periods. Its runs have rows of their own.
 const SHOWN: [&str; 7] = [
@@ -153,13 +155,13 @@ pub(super) enum AsOf {
 }
 
 impl AsOf {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        if let Ok(generation) = text.parse() {
+    pub(super) async fn read(context: &Context, name: &String, typed: &str) -> Result<Self, Failure> {
+        if let Ok(generation) = typed.parse() {
             return Ok(Self::Generation(generation));
         }
-        let time: Result<jiff::Timestamp, _> = text.parse();
-        time.map(|time| Self::Time(time.as_millisecond()))
-            .map_err(|_| "write a generation such as 3, or a time such as 2026-11-23T02:00:00Z".to_owned())
+        let selection = Selection::of(context, std::slice::from_ref(name), None);
+        let clock = ZoneArgs::default().clock_for(context, &selection, &[Some(typed)]).await?;
+        clock.read(typed, Toward::Past).map(Self::Time)
     }
 
     /// The change that ended this definition, of those that ended one, the newest first.
@@ -297,8 +299,5 @@ mod tests {
             let expected = expected.map(|found: Option<&str>| found.map(str::to_owned));
             assert_eq!(found(AsOf::Time(seconds * 1000)), expected, "{seconds}");
         }
-        assert_eq!(AsOf::parse("3"), Ok(AsOf::Generation(3)));
-        assert_eq!(AsOf::parse("1970-01-01T00:00:01Z"), Ok(AsOf::Time(1000)));
-        assert!(AsOf::parse("yesterday").is_err());
     }
 }

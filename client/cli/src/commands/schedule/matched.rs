@@ -11,14 +11,14 @@ use clap::Args;
 use crate::commands::Context;
 use crate::commands::common::{RequestArgs, Selector, check_narrow, question_about, schedules};
 use crate::commands::consequences::Consent;
-use crate::exit::Failure;
-use crate::output::prose;
+use crate::commands::range::Selection;
+use crate::exit::{Exit, Failure};
 
 #[derive(Debug, Args)]
 pub(crate) struct MatchArgs {
     /// The schedules, as NAME or NAMESPACE/NAME.
     #[arg(value_name = "NAME", required_unless_present = "selector")]
-    pub(super) names: Vec<String>,
+    names: Vec<String>,
     /// All schedules with these labels, after listing them: `team=billing,tier!=test`.
     #[arg(short = 'l', long, value_parser = Selector::parse, conflicts_with = "names")]
     selector: Option<Selector>,
@@ -67,6 +67,10 @@ impl Matched {
 }
 
 impl MatchArgs {
+    pub(super) fn selection(&self, context: &Context) -> Selection<'_> {
+        Selection::of(context, &self.names, self.selector.as_ref())
+    }
+
     /// Refuses `--etag` and `--request-id` with several schedules: each protects a single change.
     pub(super) fn check(&self, etag: &str, request: &RequestArgs) -> Result<(), Failure> {
         let is_one = self.selector.is_none() && self.names.len() == 1;
@@ -104,7 +108,9 @@ impl MatchArgs {
         check_narrow(selector)?;
         let names = selected(client, &context.parent(), selector).await?;
         if names.is_empty() {
-            prose(&format!("no schedules with these labels in {}", context.parent()));
+            let why =
+                format!("no schedule in {} has the labels {selector}: check -l, and -N", context.parent());
+            return Err(Failure::new(Exit::NotFound, why));
         }
         Matched::selection(names, verb, self.yes, dry_run)
     }

@@ -9,7 +9,6 @@ use clap::Args;
 
 use super::definition::TimingArgs;
 use crate::commands::Context;
-use crate::commands::entries::Entries;
 use crate::exit::Failure;
 use crate::output::prose;
 use crate::output::view::{TimingView, timing};
@@ -47,10 +46,7 @@ pub(super) struct Spec {
 impl SpecArgs {
     pub(super) fn read(&self, context: &Context) -> Result<Spec, Failure> {
         let mut declared = None;
-        self.timing
-            .clone()
-            .with_cron(self.expression.as_ref())
-            .apply(&mut declared, &mut Entries::default())?;
+        self.timing.clone().with_cron(self.expression.as_ref()).apply(&mut declared)?;
         let declared = declared.filter(|timing| !timing.include.is_empty());
         let declared = declared.ok_or_else(|| {
             Failure::usage(

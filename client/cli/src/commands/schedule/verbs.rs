@@ -11,7 +11,7 @@ use super::upstream::sort_upstream_first;
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Flags, YesArgs, said};
-use crate::commands::range::clock_of;
+use crate::commands::range::ZoneArgs;
 use crate::commands::run::{self, WaitArgs};
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -43,9 +43,11 @@ pub(crate) struct PauseArgs {
     /// Reason for the pause, shown to anyone who finds the schedule paused.
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// End the pause automatically: after `2h30m`, at `09:00` in the zone of the schedule, or at `2026-11-23T02:00` in UTC.
+    /// End the pause automatically: after `2h30m`, at `09:00`, or at `2026-11-23T02:00`.
     #[arg(long, value_name = "TIME|DURATION")]
     until: Option<String>,
+    #[command(flatten)]
+    zone: ZoneArgs,
     #[command(flatten)]
     actor: ActorArgs,
     /// Pause it only if it still has this etag.
@@ -69,10 +71,12 @@ pub(crate) struct ResumeArgs {
     /// schedule has `--owes latest`.
     #[arg(long, value_enum)]
     missed: Option<MissedArg>,
-    /// The time at which another scheduler has let go: 2026-11-23T02:00:30Z (UTC, unless it names an offset). The instants
+    /// The time at which another scheduler has let go: 2026-11-23T02:00:30Z. The instants
     /// from it on are made up for, and no repair runs earlier ones.
     #[arg(long, value_name = "TIME")]
     missed_since: Option<String>,
+    #[command(flatten)]
+    zone: ZoneArgs,
     #[command(flatten)]
     actor: ActorArgs,
     /// Resume it only if it still has this etag.
@@ -247,10 +251,9 @@ fn deleting(error: ClientError) -> Failure {
 
 pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
     args.schedules.check(&args.etag, &args.request)?;
-    let until = match &args.until {
-        Some(until) => Some(end_of_pause(context, until, &args.schedules.names).await?),
-        None => None,
-    };
+    let clock =
+        args.zone.clock_for(context, &args.schedules.selection(context), &[args.until.as_deref()]).await?;
+    let until = args.until.as_deref().map(|until| end_of_pause(&clock, until)).transpose()?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "pause", Asks::AboutSelections, dry_run).await?;
     let request = |name: &str, flags: Flags| pb::PauseScheduleRequest {
@@ -288,12 +291,7 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
 
 /// The instant of `--until`. A duration is printed as an instant, so that the user can repeat the command
 /// after a lost answer.
-async fn end_of_pause(
-    context: &Context,
-    until: &str,
-    names: &[String],
-) -> Result<prost_types::Timestamp, Failure> {
-    let clock = clock_of(context, if Clock::utc().is_short(until) { names } else { &[] }).await?;
+fn end_of_pause(clock: &Clock, until: &str) -> Result<prost_types::Timestamp, Failure> {
     let Ok(after) = parse_duration(until) else {
         let at = clock.read(until, Toward::Future)?;
         if !clock.is_short(until) && !until.ends_with('Z') {
@@ -313,8 +311,8 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let mut matched =
         args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
-    let is_short = args.missed_since.as_deref().is_some_and(|time| Clock::utc().is_short(time));
-    let clock = clock_of(context, if is_short { &args.schedules.names } else { &[] }).await?;
+    let typed = [args.missed_since.as_deref()];
+    let clock = args.zone.clock_for(context, &args.schedules.selection(context), &typed).await?;
     let missed_since = args.missed_since.as_deref().map(|time| clock.read(time, Toward::Past));
     let missed_since = missed_since.transpose()?.map(text::timestamp);
     // Without a policy, the node chooses one for --missed-since.

@@ -3,8 +3,7 @@
 use belfry_sdk::pb;
 use clap::Args;
 
-use crate::commands::entries::Entries;
-use crate::commands::values::Named;
+use crate::commands::entries::{self, Change};
 use crate::exit::Failure;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
@@ -13,7 +12,7 @@ pub(super) struct ChainArgs {
     /// Wait for the success of this schedule, for NAME:ended or for NAME:failed, or `none`; repeatable. Without a rule
     /// of its own, the schedule has the instants of the first one.
     #[arg(long, value_name = "NAME")]
-    after: Vec<Named>,
+    after: Vec<Change<String>>,
     /// Drop its own timing, and take the instants of the first schedule of --after.
     #[arg(long)]
     follow: bool,
@@ -25,7 +24,6 @@ impl ChainArgs {
         &self,
         schedule: &mut pb::Schedule,
         named: &mut Vec<&'static str>,
-        entries: &mut Entries,
     ) -> Result<(), Failure> {
         if self.follow {
             if named.contains(&"timing") {
@@ -38,9 +36,10 @@ impl ChainArgs {
             named.push("timing");
         }
         if !self.after.is_empty() {
-            let after: Result<_, _> = Named::all(&self.after).map(belfry_schedule::after::parse).collect();
-            let after = after.map_err(|why| Failure::usage(format!("--after: {why}")))?;
-            entries.replace("--after", &mut schedule.after, after, |link| link.schedule.clone());
+            let refused = |why| Failure::usage(format!("--after: {why}"));
+            let links =
+                entries::read(&self.after, |link| belfry_schedule::after::parse(link).map_err(refused))?;
+            entries::edit("--after", &mut schedule.after, &links, |link| link.schedule.clone())?;
             named.push("after");
         }
         Ok(())

@@ -3,9 +3,10 @@
 use belfry_sdk::pb;
 use clap::Args;
 
-use crate::commands::entries::Entries;
+use crate::commands::entries;
 use crate::commands::lists::List;
 use crate::commands::values::{Count, Limit};
+use crate::exit::Failure;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "One run for each")]
@@ -25,14 +26,16 @@ pub(super) struct EachArgs {
 }
 
 impl EachArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         if *self == Self::default() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let (each, mut paths) = (schedule.each.get_or_insert_default(), Vec::new());
         if !self.each.is_empty() || self.each_executor {
-            let flag = if self.each_executor { "--each-executor" } else { "--each" };
-            entries.replace(flag, &mut each.items, List::joined(&self.each), String::clone);
+            if self.each_executor || each.executors {
+                each.items.clear();
+            }
+            entries::edit("--each", &mut each.items, &List::joined(&self.each), String::clone)?;
             each.executors = self.each_executor;
             paths.extend(["each.items", "each.executors"]);
         }
@@ -44,6 +47,6 @@ impl EachArgs {
             each.max_running = max.get();
             paths.push("each.max_running");
         }
-        paths
+        Ok(paths)
     }
 }

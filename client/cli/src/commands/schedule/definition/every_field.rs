@@ -224,7 +224,7 @@ fn by_flags() -> impl Iterator<Item = (&'static str, pb::Schedule)> {
             if is_quoted { words.push(part) } else { words.extend(part.split_whitespace()) }
         }
         let mut schedule = pb::Schedule::default();
-        let paths = args(&words).change(&mut schedule).unwrap().into_iter().map(str::to_owned).collect();
+        let paths = args(&words).apply(&mut schedule).unwrap().into_iter().map(str::to_owned).collect();
         (name, masked(&schedule, &prost_types::FieldMask { paths }))
     })
 }

@@ -1,6 +1,6 @@
 //! The flags that define a schedule, and their effect on it.
 //!
-//! - DEF-1: a flag replaces its field and no other field: `--env` replaces all variables, unless [`Entries`] keeps the others.
+//! - DEF-1: a flag changes its field and no other field. A repeatable one changes only the entries that it names (ENTRY-1).
 
 mod chain;
 mod each;
@@ -24,7 +24,6 @@ use self::policies::PolicyArgs;
 use self::target::TargetArgs;
 pub(crate) use self::timing::TimingArgs;
 use self::upkeep::UpkeepArgs;
-use crate::commands::entries::Entries;
 use crate::exit::Failure;
 
 /// The flags of `create` and `set`.
@@ -57,7 +56,7 @@ impl DefinitionArgs {
     /// The schedule that these flags define by themselves.
     pub(crate) fn new_schedule(&self) -> Result<pb::Schedule, Failure> {
         let mut schedule = pb::Schedule::default();
-        self.apply(&mut schedule, &mut Entries::default())?;
+        self.apply(&mut schedule)?;
         if schedule.timing.as_ref().is_none_or(|timing| timing.include.is_empty())
             && schedule.after.is_empty()
         {
@@ -74,31 +73,27 @@ impl DefinitionArgs {
     }
 
     /// Changes the fields that the flags name (DEF-1), and returns their paths for the update mask.
-    pub(crate) fn apply(
-        &self,
-        schedule: &mut pb::Schedule,
-        entries: &mut Entries,
-    ) -> Result<Vec<&'static str>, Failure> {
+    pub(crate) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         let mut paths = Vec::new();
         // A downstream schedule that gets its own rules keeps the zone that it has shown.
         let mut timing = schedule.timing.clone();
         if let Some(timing) = &mut timing {
             timing.time_zone = belfry_schedule::after::zone(schedule).to_owned();
         }
-        if self.timing.apply(&mut timing, entries)? {
+        if self.timing.apply(&mut timing)? {
             schedule.timing = timing;
             paths.push("timing");
         }
-        self.chain.apply(schedule, &mut paths, entries)?;
-        if self.target.apply(&mut schedule.target, entries)? {
+        self.chain.apply(schedule, &mut paths)?;
+        if self.target.apply(&mut schedule.target)? {
             paths.push("target");
         }
-        if self.params.apply(&mut schedule.params, entries)? {
+        if self.params.apply(&mut schedule.params)? {
             paths.push("params");
         }
-        paths.extend(self.placement.apply(schedule, entries));
-        paths.extend(self.each.apply(schedule, entries));
-        paths.extend(self.policies.apply(schedule, entries));
+        paths.extend(self.placement.apply(schedule)?);
+        paths.extend(self.each.apply(schedule)?);
+        paths.extend(self.policies.apply(schedule)?);
         paths.extend(self.upkeep.apply(schedule));
         Ok(paths)
     }
@@ -127,12 +122,6 @@ mod tests {
 
     pub(super) fn args(words: &[&str]) -> DefinitionArgs {
         try_args(words).unwrap()
-    }
-
-    impl DefinitionArgs {
-        pub(super) fn change(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
-            self.apply(schedule, &mut Entries::default())
-        }
     }
 
     fn try_args(words: &[&str]) -> Result<DefinitionArgs, clap::Error> {
@@ -211,27 +200,27 @@ mod tests {
     #[test]
     fn set_changes_what_is_named_and_nothing_else() {
         let mut schedule = nightly();
-        let paths = args(&["--env", "B=2", "--start-deadline", "1h"]).change(&mut schedule).unwrap();
+        let paths = args(&["--env", "B=2", "--start-deadline", "1h"]).apply(&mut schedule).unwrap();
         assert_eq!(paths, ["target", "policies.start_deadline"]);
         let command = command_of(&schedule);
-        assert_eq!((command.shell.as_str(), command.environment.len()), ("backup", 1));
+        assert_eq!((command.shell.as_str(), command.environment.len()), ("backup", 2));
         assert_eq!(command.environment["B"], "2");
 
-        let paths = args(&["--tz", "UTC"]).change(&mut schedule).unwrap();
+        let paths = args(&["--tz", "UTC"]).apply(&mut schedule).unwrap();
         assert_eq!(paths, ["timing"]);
         let timing = schedule.timing.clone().unwrap();
         assert_eq!((timing.time_zone.as_str(), timing.include.len()), ("UTC", 1));
 
-        let paths = args(&["--start-deadline", "none", "--pool", "gpu"]).change(&mut schedule).unwrap();
+        let paths = args(&["--start-deadline", "none", "--pool", "gpu"]).apply(&mut schedule).unwrap();
         assert_eq!(paths, ["pool", "policies.start_deadline"]);
         assert_eq!(schedule.policies.as_ref().unwrap().start_deadline, None);
 
-        assert!(args(&[]).is_empty() && args(&[]).change(&mut schedule).unwrap().is_empty());
+        assert!(args(&[]).is_empty() && args(&[]).apply(&mut schedule).unwrap().is_empty());
         assert_eq!(command_of(&schedule).shell, "backup");
     }
 
     #[test]
-    fn entry_1_each_repeatable_flag_names_what_it_removes_and_can_keep_it() {
+    fn entry_1_a_repeatable_flag_changes_only_what_it_names() {
         let (command, request) = ("--every=1h --image=a", "--every=1h --url=http://a.example");
         for (base, flag, old, new, named) in [
             (command, "--env", "A=secret", "B=2", "A"),
@@ -240,55 +229,62 @@ mod tests {
             (command, "--label", "team=fin", "tier=1", "team"),
             (command, "--executor-label", "host=a", "gpu=yes", "host"),
             (command, "--param", "region=eu", "note=", "region"),
-            (command, "--each", "a,b", "c", "a, b"),
+            (command, "--each", "a", "b,c", "a"),
             (command, "--after", "load", "rates", "load"),
             (command, "--no-retry-code", "2", "3", "2"),
             (command, "--calendar", "open", "other", "open"),
             (command, "--exclude-calendar", "closed", "other", "closed"),
             (command, "--freeze-calendar", "frozen", "other", "frozen"),
             (command, "--exclude-cron", "@monthly", "@weekly", "@monthly"),
-            (command, "--exclude-every", "2d", "3d", "every 2d"),
-            (command, "--exclude-at", "2099-01-01T00:00", "2098-01-01T00:00", "at 2099-01-01T00:00:00Z"),
-            (request, "--header", "Authorization:secret", "Accept:a", "Authorization"),
+            (command, "--exclude-every", "2d", "3d", "2d"),
+            (command, "--exclude-at", "2099-01-01T00:00", "2098-01-01T00:00", "2099-01-01T00:00"),
+            (request, "--header", "Authorization:secret", "Accept:a", "authorization"),
             (request, "--secret-header", "A=a", "B=b", "A"),
             (request, "--success-code", "200", "404", "200"),
             ("--every=1h --url=http://a.example --sign=key", "--header", "A:a", "B:b", "A"),
         ] {
-            let [old, new] = [old, new].map(|value| format!("{flag}={value}"));
+            let [old, new, removal, none] =
+                [old, new, &format!("{named}-"), "none"].map(|value| format!("{flag}={value}"));
             let with = |more: &[&str]| {
                 args(&[&base.split(' ').collect::<Vec<_>>(), more].concat()).new_schedule().unwrap()
             };
-            let edited = |mut entries: Entries| {
-                let mut schedule = with(&[&old]);
-                args(&[&new]).apply(&mut schedule, &mut entries).unwrap();
+            let edited = |mut schedule: pb::Schedule, flags: &[&str]| {
+                args(flags).apply(&mut schedule).map_err(|error| error.to_string())?;
                 // An edit of the timing spells its zone out.
                 schedule.timing.as_mut().unwrap().time_zone = with(&[&old]).timing.unwrap().time_zone;
-                (schedule, entries.said())
+                Ok::<_, String>(schedule)
             };
-            let said = format!("{named}, because {flag} replaces all its entries");
-            assert_eq!(edited(Entries::default()), (with(&[&new]), said));
-            assert_eq!(edited(Entries::keeping()), (with(&[&old, &new]), String::new()), "{flag}");
+            assert_eq!(edited(with(&[&old]), &[&new]), Ok(with(&[&old, &new])), "{flag}");
+            assert_eq!(edited(with(&[&old, &new]), &[&old]), Ok(with(&[&old, &new])), "{flag}");
+            assert_eq!(edited(with(&[&old, &new]), &[&removal]), Ok(with(&[&new])), "{flag}");
+            assert_eq!(edited(with(&[&old]), &[&none, &new]), Ok(with(&[&new])), "{flag}");
+            assert!(edited(with(&[&new]), &[&removal]).unwrap_err().contains("is not there"), "{flag}");
+            assert!(try_args(&[&format!("{flag}=")]).is_err(), "{flag}");
         }
     }
 
     #[test]
-    fn entry_1_other_removals_are_said_and_plain_changes_are_not() {
-        let said = |stored: &str, edit: &str| {
+    fn entry_1_an_entry_is_known_by_what_it_means() {
+        let edited = |stored: &str, edit: &str| {
             let mut schedule = args(&stored.split(' ').collect::<Vec<_>>()).new_schedule().unwrap();
-            let mut entries = Entries::default();
-            args(&[edit]).apply(&mut schedule, &mut entries).unwrap();
-            entries.said()
+            args(&edit.split(' ').collect::<Vec<_>>()).apply(&mut schedule).unwrap();
+            schedule.target.unwrap().target.unwrap()
         };
-        let stored = "--cron=@daily --command=a --env=A=1 --overlap=allow --overlap-limit=3";
-        assert_eq!([said(stored, "--cron=@hourly"), said(stored, "--env=A=2")], ["", ""]);
-        assert_eq!(said(stored, "--env="), "--env removes A");
-        assert_eq!(
-            said(stored, "--handler=h"),
-            "the new kind of target has none of the former one's settings, with A"
-        );
-        assert_eq!(said(stored, "--overlap=allow"), "--overlap resets --overlap-limit 3");
-        let two = said("--cron=@daily --every=7h --command=a", "--every=7h");
-        assert_eq!(two, "@daily, because a new rule of the timing replaces all its entries");
+        let request = |edit: &str| match edited("--every=1h --url=http://a --header=x-version:1", edit) {
+            pb::target::Target::Http(request) => request,
+            other => panic!("not a request: {other:?}"),
+        };
+        assert_eq!(request("--header=X-Version:2-").headers, [("X-Version".into(), "2-".into())].into());
+        assert!(request("--success-code=409").success_codes.into_iter().eq((200..300).chain([409])));
+        assert!(request("--success-code=200-").success_codes.into_iter().eq(201..300));
+        assert_eq!(request("--success-code=204").success_codes, [0; 0]);
+        assert_eq!(request("--success-code=none --success-code=204").success_codes, [204]);
+        let pb::target::Target::Container(moved) =
+            edited("--every=1h --image=a --volume=/a:/x", "--volume=/b:/x:ro")
+        else {
+            panic!("not a container")
+        };
+        assert_eq!(moved.volumes, ["/b:/x:ro"]);
     }
 
     #[test]
@@ -296,15 +292,8 @@ mod tests {
         let status = pb::ScheduleStatus { leader_time_zone: "Asia/Tokyo".into(), ..Default::default() };
         let mut downstream =
             pb::Schedule { timing: Some(pb::Timing::default()), status: Some(status), ..nightly() };
-        args(&["--cron", "30 9 * * *"]).change(&mut downstream).unwrap();
+        args(&["--cron", "30 9 * * *"]).apply(&mut downstream).unwrap();
         assert_eq!(downstream.timing.unwrap().time_zone, "Asia/Tokyo");
-    }
-
-    #[test]
-    fn an_empty_pair_clears_the_map() {
-        let mut schedule = nightly();
-        args(&["--env", "", "--label", ""]).change(&mut schedule).unwrap();
-        assert!(command_of(&schedule).environment.is_empty());
     }
 
     #[test]
@@ -344,27 +333,27 @@ mod tests {
         assert_eq!(timing.spread, Some(prost_types::Duration { seconds: 300, nanos: 0 }));
 
         let words = ["--exclude-cron", "none", "--calendar", "none", "--start", "none", "--spread", "none"];
-        assert_eq!(args(&words).change(&mut schedule).unwrap(), ["timing"]);
+        assert_eq!(args(&words).apply(&mut schedule).unwrap(), ["timing"]);
         let timing = schedule.timing.clone().unwrap();
         assert_eq!((timing.include.len(), timing.exclude.len()), (5, 0));
         assert_eq!(timing.calendars, [pb::CalendarUse { calendar: "freeze".into(), mode: 3 }]);
         assert_eq!((timing.start_time, timing.end_time.is_some(), timing.spread), (None, true, None));
 
-        args(&["--delay", "10m"]).change(&mut schedule).unwrap();
+        args(&["--delay", "10m"]).apply(&mut schedule).unwrap();
         assert_eq!(schedule.timing.unwrap().include.len(), 1, "a rule replaces all rules");
     }
 
     #[test]
-    fn an_exclusion_replaces_those_of_its_kind() {
+    fn none_removes_the_exclusions_of_one_kind() {
         let mut schedule = nightly();
         let mut excluded = |line: &str| {
-            args(&line.split(' ').collect::<Vec<_>>()).change(&mut schedule)?;
+            args(&line.split(' ').collect::<Vec<_>>()).apply(&mut schedule)?;
             Ok::<_, Failure>(belfry_schedule::words::timing::short(schedule.timing.as_ref().unwrap()))
         };
         excluded("--exclude-every 2d --exclude-at 2026-11-23T03:00 --exclude-at-local 2026-12-24T03:00")
             .unwrap();
         assert_eq!(
-            excluded("--exclude-at 2026-11-24T03:00 --exclude-every none").unwrap(),
+            excluded("--exclude-at none --exclude-at 2026-11-24T03:00 --exclude-every none").unwrap(),
             "0 3 * * * − at 2026-12-24T03:00 − at 2026-11-24T02:00:00Z"
         );
         assert_eq!(excluded("--exclude-at none --exclude-at-local none").unwrap(), "0 3 * * *");
@@ -415,7 +404,7 @@ mod tests {
         ];
         let mut schedule = nightly();
         let before = schedule.clone();
-        let paths = args(&[&given[..], &chosen[..]].concat()).change(&mut schedule).unwrap();
+        let paths = args(&[&given[..], &chosen[..]].concat()).apply(&mut schedule).unwrap();
         assert_eq!(
             paths,
             [
@@ -462,11 +451,11 @@ mod tests {
             "--retries",
             "0",
             "--executor-label",
-            "",
+            "none",
             "--then-keep",
             "--liveness",
         ];
-        args(&[&unset[..], &defaults[..]].concat()).change(&mut schedule).unwrap();
+        args(&[&unset[..], &defaults[..]].concat()).apply(&mut schedule).unwrap();
         let policies = schedule.policies.take().unwrap();
         let expected = pb::Policies {
             overlap_policy: 1,
@@ -491,12 +480,12 @@ mod tests {
         let flags = ["--every", "1h", "--image", "a", "--volume", "/a:/a", "--memory", "1GiB", "--pull"];
         let mut schedule = args(&flags).new_schedule().unwrap();
         let mut options = |flags: &[&str]| {
-            args(flags).change(&mut schedule).unwrap();
+            args(flags).apply(&mut schedule).unwrap();
             belfry_schedule::words::target::circumstances(schedule.target.as_ref()).join(", ")
         };
         let all = "volume /a:/a, network shop, memory 1GiB, pulled for each attempt";
         assert_eq!(options(&["--image", "b", "--command", "date", "--network", "shop"]), all);
-        assert_eq!(options(&["--volume", "", "--memory", "", "--no-pull"]), "network shop");
+        assert_eq!(options(&["--volume", "none", "--memory", "", "--no-pull"]), "network shop");
         assert!(args(&["--every", "1h", "--command", "date", "--cpus", "1"]).new_schedule().is_err());
     }
 
@@ -505,7 +494,7 @@ mod tests {
         let mut schedule = nightly();
         let command = command_of(&schedule);
         let changed = |schedule: &mut pb::Schedule, words: &[&str]| {
-            args(words).change(schedule).unwrap();
+            args(words).apply(schedule).unwrap();
             schedule.target.clone().unwrap().target.unwrap()
         };
         let container = |image: &str, command: &pb::CommandTarget| {
@@ -526,11 +515,11 @@ mod tests {
         let plain =
             args(&["--every", "1h", "--url", "http://b.example", "--body", "x"]).new_schedule().unwrap();
         let mut schedule = nightly();
-        args(&["--url", "http://a.example", "--sign", "jobs"]).change(&mut schedule).unwrap();
-        args(&["--body", "x"]).change(&mut schedule).unwrap();
-        args(&["--url", "http://b.example"]).change(&mut schedule).unwrap();
+        args(&["--url", "http://a.example", "--sign", "jobs"]).apply(&mut schedule).unwrap();
+        args(&["--body", "x"]).apply(&mut schedule).unwrap();
+        args(&["--url", "http://b.example"]).apply(&mut schedule).unwrap();
         let mut signed_later = plain.clone();
-        args(&["--sign", "jobs"]).change(&mut signed_later).unwrap();
+        args(&["--sign", "jobs"]).apply(&mut signed_later).unwrap();
         assert_eq!(schedule.target, signed_later.target);
         assert_ne!(schedule.target, plain.target);
         for refused in [
@@ -539,17 +528,17 @@ mod tests {
             ["--header", "webhook-id:1"],
             ["--sign", ""],
         ] {
-            assert!(args(&refused).change(&mut schedule.clone()).is_err(), "{refused:?}");
+            assert!(args(&refused).apply(&mut schedule.clone()).is_err(), "{refused:?}");
         }
-        assert!(args(&["--sign", "jobs"]).change(&mut nightly()).is_err());
-        args(&["--sign", "none"]).change(&mut schedule).unwrap();
+        assert!(args(&["--sign", "jobs"]).apply(&mut nightly()).is_err());
+        args(&["--sign", "none"]).apply(&mut schedule).unwrap();
         assert_eq!(schedule.target, plain.target);
     }
 
     #[test]
     fn another_kind_of_target_starts_from_nothing() {
         let mut schedule = nightly();
-        args(&["--handler", "h", "--payload", "p"]).change(&mut schedule).unwrap();
+        args(&["--handler", "h", "--payload", "p"]).apply(&mut schedule).unwrap();
         match schedule.target.unwrap().target.unwrap() {
             pb::target::Target::Handler(handler) => assert_eq!(&handler.payload[..], b"p"),
             other => panic!("not a handler: {other:?}"),

@@ -4,9 +4,9 @@ use belfry_sdk::pb;
 use clap::Args;
 
 use super::replace;
-use crate::commands::entries::Entries;
+use crate::commands::entries::{self, Keyed};
 use crate::commands::values::Count;
-use crate::text::Pair;
+use crate::exit::Failure;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "Placement and lifetime")]
@@ -15,14 +15,14 @@ pub(super) struct PlacementArgs {
     #[arg(long)]
     pool: Option<String>,
     /// Label that an executor must have to run it, such as `host=web-1`, or `none`; repeatable.
-    #[arg(long = "executor-label", value_name = "KEY=VALUE", value_parser = label_or_none)]
-    executor_labels: Vec<Option<Pair>>,
+    #[arg(long = "executor-label", value_name = "KEY=VALUE", value_parser = entries::pair)]
+    executor_labels: Vec<Keyed>,
     /// Priority among waiting runs: 1 to 9, greater first, or `none` for the default of 5.
     #[arg(long, value_name = "1-9", value_parser = Count::parse)]
     priority: Option<Count>,
     /// Label, by which reports, repairs and channels select schedules; repeatable.
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
-    labels: Vec<Pair>,
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = entries::pair)]
+    labels: Vec<Keyed>,
     /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -37,19 +37,19 @@ pub(super) struct PlacementArgs {
     then_keep: bool,
 }
 
-fn label_or_none(text: &str) -> Result<Option<Pair>, String> {
-    (text != "none").then(|| Pair::parse_equals(text)).transpose()
-}
-
 impl PlacementArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         let mut paths = Vec::new();
         if replace(&mut schedule.pool, self.pool.as_ref()) {
             paths.push("pool");
         }
         if !self.executor_labels.is_empty() {
-            let given = Pair::map(&self.executor_labels.iter().flatten().cloned().collect::<Vec<_>>());
-            entries.replace_map("--executor-label", &mut schedule.executor_labels, given);
+            entries::edit_map(
+                "--executor-label",
+                &mut schedule.executor_labels,
+                &self.executor_labels,
+                str::to_owned,
+            )?;
             paths.push("executor_labels");
         }
         if let Some(priority) = self.priority {
@@ -57,7 +57,7 @@ impl PlacementArgs {
             paths.push("priority");
         }
         if !self.labels.is_empty() {
-            entries.replace_map("--label", &mut schedule.labels, Pair::map(&self.labels));
+            entries::edit_map("--label", &mut schedule.labels, &self.labels, str::to_owned)?;
             paths.push("labels");
         }
         if replace(&mut schedule.description, self.description.as_ref()) {
@@ -71,7 +71,7 @@ impl PlacementArgs {
             schedule.set_completion_action(action);
             paths.push("completion_action");
         }
-        paths
+        Ok(paths)
     }
 
     fn completion_action(&self) -> Option<pb::CompletionAction> {

@@ -1,11 +1,11 @@
 //! Flags for the policies of a schedule: limits of a run, overlaps, missed instants and failures.
 
-use belfry_schedule::defaults;
 use belfry_sdk::pb;
 use clap::{Args, ValueEnum};
 
-use crate::commands::entries::Entries;
+use crate::commands::entries::{self, Change};
 use crate::commands::values::{Count, Limit};
+use crate::exit::Failure;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "Limits of a run")]
@@ -13,7 +13,7 @@ pub(super) struct PolicyArgs {
     /// Maximum delay between the scheduled time and the start, or `none` to run however late.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     start_deadline: Option<Limit>,
-    /// Time limit for one attempt, or `none` for the default of 1h.
+    /// Time limit for one attempt, or `none` for the default of 30d, or 1h for a plain HTTP request.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     attempt_timeout: Option<Limit>,
     /// Maximum time that an executor may be silent, or `none` for the default of 30s.
@@ -50,8 +50,13 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse, help_heading = "Failures")]
     retry_max_backoff: Option<Limit>,
     /// Exit code or HTTP status that is never retried, or `none`; repeatable.
-    #[arg(long = "no-retry-code", value_name = "CODE", value_parser = Code::parse, allow_negative_numbers = true, help_heading = "Failures")]
-    no_retry_codes: Vec<Code>,
+    #[arg(
+        long = "no-retry-code",
+        value_name = "CODE",
+        allow_negative_numbers = true,
+        help_heading = "Failures"
+    )]
+    no_retry_codes: Vec<Change<i32>>,
     /// Pause the schedule after this many runs in a row that did not succeed, or `none`.
     #[arg(long, value_name = "N", value_parser = Count::parse, help_heading = "Failures")]
     pause_after_failures: Option<Count>,
@@ -108,19 +113,6 @@ enum WindowArg {
     SinceSuccess,
 }
 
-/// A code, or `none`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Code(Option<i32>);
-
-impl Code {
-    fn parse(text: &str) -> Result<Self, String> {
-        match text {
-            "none" => Ok(Self(None)),
-            text => text.parse().map(Some).map(Self).map_err(|_| "write a number, or none".to_owned()),
-        }
-    }
-}
-
 impl From<OverlapArg> for pb::OverlapPolicy {
     fn from(policy: OverlapArg) -> Self {
         match policy {
@@ -164,19 +156,15 @@ impl From<WindowArg> for pb::WindowPolicy {
 }
 
 impl PolicyArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
-        self.note_resets(schedule.clone(), entries);
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         let mut policies = schedule.policies.take().unwrap_or_default();
         let mut paths = self.limits(&mut policies);
         if let Some(overlap) = self.overlap {
             policies.set_overlap_policy(overlap.into());
-            // A new policy starts with its default limit.
-            policies.overlap_limit = 0;
             paths.push("policies.overlap_policy");
         }
         if let Some(misfire) = self.misfire {
             policies.set_misfire_policy(misfire.into());
-            (policies.misfire_window, policies.misfire_limit) = (None, 0);
             paths.push("policies.misfire_policy");
         }
         if let Some(window) = self.misfire_window {
@@ -201,26 +189,11 @@ impl PolicyArgs {
                 paths.push(path);
             }
         }
-        if self.retry(&mut policies.retry, entries) {
+        if self.retry(&mut policies.retry)? {
             paths.push("policies.retry");
         }
         schedule.policies = Some(policies);
-        paths
-    }
-
-    /// Names the chosen limits that a new policy resets (ENTRY-1).
-    fn note_resets(&self, mut schedule: pb::Schedule, entries: &mut Entries) {
-        defaults::leave_out(&mut schedule);
-        let chosen = schedule.policies.unwrap_or_default();
-        if self.overlap.is_some() && self.overlap_limit.is_none() && chosen.overlap_limit > 0 {
-            entries.note(format!("--overlap resets --overlap-limit {}", chosen.overlap_limit));
-        }
-        if self.misfire.is_some() && self.misfire_limit.is_none() && chosen.misfire_limit > 0 {
-            entries.note(format!("--misfire resets --misfire-limit {}", chosen.misfire_limit));
-        }
-        if let (Some(_), None, Some(window)) = (self.misfire, self.misfire_window, chosen.misfire_window) {
-            entries.note(format!("--misfire resets --misfire-window {}", crate::text::duration(&window)));
-        }
+        Ok(paths)
     }
 
     fn limits(&self, policies: &mut pb::Policies) -> Vec<&'static str> {
@@ -239,7 +212,7 @@ impl PolicyArgs {
         paths
     }
 
-    fn retry(&self, retry: &mut Option<pb::Retry>, entries: &mut Entries) -> bool {
+    fn retry(&self, retry: &mut Option<pb::Retry>) -> Result<bool, Failure> {
         let mut changed = retry.clone().unwrap_or_default();
         if let Some(retries) = self.retries {
             changed.max_attempts = retries.saturating_add(1);
@@ -250,10 +223,12 @@ impl PolicyArgs {
         if let Some(backoff) = self.retry_max_backoff {
             changed.max_backoff = backoff.proto();
         }
-        if !self.no_retry_codes.is_empty() {
-            let given = self.no_retry_codes.iter().filter_map(|Code(code)| *code).collect();
-            entries.replace("--no-retry-code", &mut changed.non_retryable_codes, given, i32::to_string);
-        }
+        entries::edit(
+            "--no-retry-code",
+            &mut changed.non_retryable_codes,
+            &self.no_retry_codes,
+            i32::to_string,
+        )?;
         let is_named = self.retries.is_some()
             || self.retry_backoff.is_some()
             || self.retry_max_backoff.is_some()
@@ -261,6 +236,6 @@ impl PolicyArgs {
         if is_named {
             *retry = Some(changed);
         }
-        is_named
+        Ok(is_named)
     }
 }

@@ -1,13 +1,13 @@
 //! Flags for the target of a schedule: a command, a container, an HTTP request or a handler.
 
-use belfry_schedule::{SIGNED_HTTP, SignedTarget, words};
+use belfry_schedule::{SIGNED_HTTP, SignedTarget, defaults};
 use belfry_sdk::pb;
 use clap::Args;
 
 use super::replace;
-use crate::commands::entries::Entries;
+use crate::commands::entries::{self, Change, Keyed};
 use crate::exit::Failure;
-use crate::text::{self, Pair};
+use crate::text;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "What")]
@@ -43,12 +43,12 @@ pub(super) struct TargetArgs {
     #[arg(long, value_name = "NAME", group = "what")]
     handler: Option<String>,
     /// Environment variable for the command; repeatable.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
-    env: Vec<Pair>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = entries::pair)]
+    env: Vec<Keyed>,
     /// Environment variable set from a named secret on the executor's host (`belfry executor --secrets`);
     /// repeatable.
-    #[arg(long, value_name = "KEY=SECRET", value_parser = Pair::parse_equals)]
-    secret: Vec<Pair>,
+    #[arg(long, value_name = "KEY=SECRET", value_parser = entries::pair)]
+    secret: Vec<Keyed>,
     /// Folder that the command runs in; `~` is the home of the user that it runs as, but not in a container.
     #[arg(long, value_name = "DIR")]
     workdir: Option<String>,
@@ -59,17 +59,17 @@ pub(super) struct TargetArgs {
     #[arg(long, value_name = "TEXT|@FILE")]
     stdin: Option<String>,
     /// Header of the HTTP request; repeatable.
-    #[arg(long, value_name = "NAME:VALUE", value_parser = Pair::parse_colon)]
-    header: Vec<Pair>,
+    #[arg(long, value_name = "NAME:VALUE", value_parser = entries::header)]
+    header: Vec<Keyed>,
     /// HTTP header set from a named secret, as with --secret; repeatable.
-    #[arg(long, value_name = "NAME=SECRET", value_parser = Pair::parse_equals)]
-    secret_header: Vec<Pair>,
+    #[arg(long, value_name = "NAME=SECRET", value_parser = entries::pair)]
+    secret_header: Vec<Keyed>,
     /// Body of the HTTP request: text, or @FILE.
     #[arg(long, value_name = "TEXT|@FILE")]
     body: Option<String>,
     /// Status code that counts as success; repeatable. Default: 200-299.
-    #[arg(long = "success-code", value_name = "CODE", value_parser = clap::value_parser!(u32).range(100..=599))]
-    success_codes: Vec<u32>,
+    #[arg(long = "success-code", value_name = "CODE", value_parser = status)]
+    success_codes: Vec<Change<u32>>,
     /// Payload for the handler: text, or @FILE.
     #[arg(long, value_name = "TEXT|@FILE")]
     payload: Option<String>,
@@ -78,9 +78,9 @@ pub(super) struct TargetArgs {
 /// The options of a container.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 struct ContainerArgs {
-    /// Path of the host or named volume that the container mounts; repeatable; '' for none. The executor must allow it.
+    /// Path of the host or named volume that the container mounts; repeatable. The executor must allow it.
     #[arg(long = "volume", value_name = "SOURCE:TARGET[:ro]")]
-    volumes: Vec<String>,
+    volumes: Vec<Change<String>>,
     /// Network of the container: one that the executor allows, or `none`.
     #[arg(long, value_name = "NETWORK")]
     network: Option<String>,
@@ -99,33 +99,21 @@ struct ContainerArgs {
 }
 
 impl ContainerArgs {
-    fn apply(&self, container: &mut pb::ContainerTarget, entries: &mut Entries) {
-        if !self.volumes.is_empty() {
-            let given = self.volumes.iter().filter(|volume| !volume.is_empty()).cloned().collect();
-            entries.replace("--volume", &mut container.volumes, given, String::clone);
-        }
+    fn apply(&self, container: &mut pb::ContainerTarget) -> Result<(), Failure> {
+        let mount_point = |volume: &String| volume.split(':').nth(1).unwrap_or(volume).to_owned();
+        entries::edit("--volume", &mut container.volumes, &self.volumes, mount_point)?;
         replace(&mut container.network, self.network.as_ref());
         replace(&mut container.memory, self.memory.as_ref());
         replace(&mut container.cpus, self.cpus.as_ref());
         container.pull = self.pull || container.pull && !self.no_pull;
+        Ok(())
     }
 }
 
 impl TargetArgs {
-    pub(super) fn apply(
-        &self,
-        target: &mut Option<pb::Target>,
-        entries: &mut Entries,
-    ) -> Result<bool, Failure> {
+    pub(super) fn apply(&self, target: &mut Option<pb::Target>) -> Result<bool, Failure> {
         use pb::target::Target;
         let current = target.take().and_then(|target| target.target);
-        if let Some((kind, former)) = self.kind().zip(current.as_ref())
-            && kind != TargetKind::of(former)
-        {
-            let settings = words::target::circumstances(Some(&pb::Target { target: Some(former.clone()) }));
-            let settings: String = settings.iter().map(|setting| format!(", {setting}")).collect();
-            entries.note(format!("the new kind of target has none of the former one's settings{settings}"));
-        }
         let is_about_http = self.kind() == Some(TargetKind::Http) || self.has_http_details();
         let (changed, is_changed) = match (self.kind(), current) {
             (Some(TargetKind::Http) | None, Some(Target::Handler(current)))
@@ -133,18 +121,16 @@ impl TargetArgs {
             {
                 let signed = SignedTarget::read(&current.payload)
                     .map_err(|error| Failure::usage(format!("{error}; replace it with --payload")))?;
-                (Some(self.http(signed.to_plain(), Some(signed.key), entries)?), true)
+                (Some(self.http(signed.to_plain(), Some(signed.key))?), true)
             }
             (Some(TargetKind::Command), Some(current @ (Target::Command(_) | Target::Container(_)))) => {
-                (Some(self.command(current, entries)?), true)
+                (Some(self.command(current)?), true)
             }
             (Some(TargetKind::Command), _) => {
-                (Some(self.command(Target::Command(Default::default()), entries)?), true)
+                (Some(self.command(Target::Command(Default::default()))?), true)
             }
-            (Some(TargetKind::Http), Some(Target::Http(current))) => {
-                (Some(self.http(current, None, entries)?), true)
-            }
-            (Some(TargetKind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None, entries)?), true),
+            (Some(TargetKind::Http), Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
+            (Some(TargetKind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None)?), true),
             (Some(TargetKind::Handler), Some(Target::Handler(current))) => {
                 (Some(self.handler(current)?), true)
             }
@@ -152,9 +138,9 @@ impl TargetArgs {
             (None, current) => match (self.has_details(), current) {
                 (false, current) => (current, false),
                 (true, Some(current @ (Target::Command(_) | Target::Container(_)))) => {
-                    (Some(self.command(current, entries)?), true)
+                    (Some(self.command(current)?), true)
                 }
-                (true, Some(Target::Http(current))) => (Some(self.http(current, None, entries)?), true),
+                (true, Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
                 (true, Some(Target::Handler(current))) => (Some(self.handler(current)?), true),
                 // Leave the target empty: `create` then reports that it is missing.
                 (true, None) => (None, false),
@@ -198,11 +184,7 @@ impl TargetArgs {
     }
 
     /// Changes a command, on the host or in a container.
-    fn command(
-        &self,
-        current: pb::target::Target,
-        entries: &mut Entries,
-    ) -> Result<pb::target::Target, Failure> {
+    fn command(&self, current: pb::target::Target) -> Result<pb::target::Target, Failure> {
         use pb::target::Target;
         let (mut container, mut target) = match current {
             Target::Command(command) => (pb::ContainerTarget::default(), command),
@@ -222,19 +204,15 @@ impl TargetArgs {
         if !self.program.is_empty() {
             (target.shell, target.argv) = (String::new(), self.program.clone());
         }
-        if !self.env.is_empty() {
-            entries.replace_map("--env", &mut target.environment, Pair::map(&self.env));
-        }
-        if !self.secret.is_empty() {
-            entries.replace_map("--secret", &mut target.secrets, Pair::map(&self.secret));
-        }
+        entries::edit_map("--env", &mut target.environment, &self.env, str::to_owned)?;
+        entries::edit_map("--secret", &mut target.secrets, &self.secret, str::to_owned)?;
         replace(&mut target.working_directory, self.workdir.as_ref());
         replace(&mut target.user, self.user.as_ref());
         if let Some(stdin) = &self.stdin {
             target.stdin = content(stdin)?.into();
         }
         replace(&mut container.image, self.image.as_ref());
-        self.container.apply(&mut container, entries);
+        self.container.apply(&mut container)?;
         match container.image.as_str() {
             "" | "none" if self.container == ContainerArgs::default() => Ok(Target::Command(target)),
             "" | "none" => {
@@ -245,39 +223,20 @@ impl TargetArgs {
     }
 
     /// Changes a request. One that is signed with `key` stays signed, unless `--sign none` is given.
-    fn http(
-        &self,
-        mut target: pb::HttpTarget,
-        key: Option<String>,
-        entries: &mut Entries,
-    ) -> Result<pb::target::Target, Failure> {
+    fn http(&self, mut target: pb::HttpTarget, key: Option<String>) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.payload.is_some() {
             let message = "--env, --secret, --workdir, --user, --stdin, --payload and container flags do not apply to an HTTP request";
             return Err(Failure::usage(message));
         }
+        self.edit_success_codes(&mut target)?;
         if let Some(url) = &self.http_post {
             (target.url, target.method) = (url.clone(), "POST".to_owned());
         }
         replace(&mut target.url, self.url.as_ref());
         replace(&mut target.method, self.http_method.as_ref());
-        if !self.header.is_empty() {
-            entries.replace_map("--header", &mut target.headers, Pair::map(&self.header));
-        }
-        if !self.secret_header.is_empty() {
-            entries.replace_map(
-                "--secret-header",
-                &mut target.secret_headers,
-                Pair::map(&self.secret_header),
-            );
-        }
-        if !self.success_codes.is_empty() {
-            entries.replace(
-                "--success-code",
-                &mut target.success_codes,
-                self.success_codes.clone(),
-                u32::to_string,
-            );
-        }
+        let any_case = str::to_ascii_lowercase;
+        entries::edit_map("--header", &mut target.headers, &self.header, any_case)?;
+        entries::edit_map("--secret-header", &mut target.secret_headers, &self.secret_header, any_case)?;
         if let Some(body) = &self.body {
             target.body = content(body)?.into();
         }
@@ -285,6 +244,19 @@ impl TargetArgs {
             Some(key) if key != "none" => self.signed(target, key),
             _ => Ok(pb::target::Target::Http(target)),
         }
+    }
+
+    /// The default codes of a stored request are entries like any other. A new request has those that the flags name.
+    fn edit_success_codes(&self, stored: &mut pb::HttpTarget) -> Result<(), Failure> {
+        let codes = &mut stored.success_codes;
+        if codes.is_empty() && !stored.url.is_empty() {
+            codes.extend(defaults::SUCCESS_CODES);
+        }
+        entries::edit("--success-code", codes, &self.success_codes, u32::to_string)?;
+        if codes.iter().copied().eq(defaults::SUCCESS_CODES) {
+            codes.clear();
+        }
+        Ok(())
     }
 
     fn signed(&self, plain: pb::HttpTarget, key: String) -> Result<pb::target::Target, Failure> {
@@ -316,16 +288,9 @@ enum TargetKind {
     Handler,
 }
 
-impl TargetKind {
-    fn of(target: &pb::target::Target) -> Self {
-        use pb::target::Target;
-        match target {
-            Target::Command(_) | Target::Container(_) => Self::Command,
-            Target::Http(_) => Self::Http,
-            Target::Handler(handler) if handler.handler == SIGNED_HTTP => Self::Http,
-            Target::Handler(_) => Self::Handler,
-        }
-    }
+fn status(typed: &str) -> Result<Change<u32>, String> {
+    let code = |code: &str| code.parse().ok().filter(|code| (100..=599).contains(code));
+    Change::parse(typed, |typed| code(typed).ok_or_else(|| "write a status from 100 to 599".to_owned()))
 }
 
 fn content(argument: &str) -> Result<Vec<u8>, Failure> {

@@ -6,7 +6,7 @@ use belfry_sdk::pb;
 use belfry_timing::parse_duration;
 use clap::{Args, ValueEnum};
 
-use crate::commands::entries::Entries;
+use crate::commands::entries::{self, Change};
 use crate::commands::values::{Limit, Named};
 use crate::exit::Failure;
 use crate::text;
@@ -54,34 +54,34 @@ pub(crate) struct TimingArgs {
     allow_never: bool,
     /// Leave out the instants of this cron expression, or `none`; repeatable.
     #[arg(long, value_name = "EXPR")]
-    exclude_cron: Vec<Named>,
+    exclude_cron: Vec<Change<String>>,
     /// Leave out the instants of this Quartz expression, or `none`; repeatable.
     #[arg(long, value_name = "EXPR")]
-    exclude_quartz: Vec<Named>,
+    exclude_quartz: Vec<Change<String>>,
     /// Leave out the instants of this calendar rule, or `none`; repeatable.
     #[arg(long, value_name = "RULE")]
-    exclude_calendar_rule: Vec<Named>,
+    exclude_calendar_rule: Vec<Change<String>>,
     /// Leave out the instants of this interval, or `none`; repeatable.
-    #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
-    exclude_every: Vec<Limit>,
+    #[arg(long, value_name = "DURATION", value_parser = interval)]
+    exclude_every: Vec<Change<Duration>>,
     /// Shift of the interval that is left out.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "exclude_every")]
     exclude_phase: Option<Duration>,
     /// Leave out this instant, written as for --at, or `none`; repeatable.
     #[arg(long, value_name = "TIME")]
-    exclude_at: Vec<Named>,
+    exclude_at: Vec<Change<String>>,
     /// Leave out this instant in local time, written as for --at-local, or `none`; repeatable.
     #[arg(long, value_name = "CIVIL")]
-    exclude_at_local: Vec<Named>,
+    exclude_at_local: Vec<Change<String>>,
     /// Only instants inside this calendar, or `none`; repeatable.
     #[arg(long, value_name = "NAME")]
-    calendar: Vec<Named>,
+    calendar: Vec<Change<String>>,
     /// No instants inside this calendar, or `none`; repeatable.
     #[arg(long, value_name = "NAME")]
-    exclude_calendar: Vec<Named>,
+    exclude_calendar: Vec<Change<String>>,
     /// Skip instants inside this calendar, with a row that says so, or `none`; repeatable.
     #[arg(long, value_name = "NAME")]
-    freeze_calendar: Vec<Named>,
+    freeze_calendar: Vec<Change<String>>,
     /// Skip or move instants that do not fall on a working day: weekends, and the days of excluded calendars.
     #[arg(long, value_enum, value_name = "POLICY")]
     on_holiday: Option<OnHolidayArg>,
@@ -120,11 +120,7 @@ impl TimingArgs {
     }
 
     /// Changes the parts that the flags name, and returns true if they name any.
-    pub(crate) fn apply(
-        &self,
-        timing: &mut Option<pb::Timing>,
-        entries: &mut Entries,
-    ) -> Result<bool, Failure> {
+    pub(crate) fn apply(&self, timing: &mut Option<pb::Timing>) -> Result<bool, Failure> {
         if *self == Self::default() {
             return Ok(false);
         }
@@ -134,17 +130,10 @@ impl TimingArgs {
         }
         let rules = self.rules(&changed)?;
         if !rules.is_empty() {
-            // A new rule in place of the only one is a change, and no removal.
-            if let [only] = &changed.include[..] {
-                if entries.keeps() && !rules.contains(only) {
-                    entries.note(format!("the new rule replaces {}: give both to have both", in_short(only)));
-                }
-                changed.include.clear();
-            }
-            entries.replace("a new rule of the timing", &mut changed.include, rules, in_short);
+            changed.include = rules;
         }
-        self.exclude(&mut changed.exclude, &changed.time_zone, entries)?;
-        self.calendars(&mut changed.calendars, entries);
+        self.exclude(&mut changed.exclude, &changed.time_zone)?;
+        self.calendars(&mut changed.calendars)?;
         for (flag, field) in [(&self.start, &mut changed.start_time), (&self.end, &mut changed.end_time)] {
             if let Some(time) = flag {
                 *field = match time.get() {
@@ -182,7 +171,10 @@ impl TimingArgs {
         if self.allow_never && rules.is_empty() {
             rules = self.allowed(current)?;
         }
-        rules.extend(intervals("", self.every.iter().copied().map(text::proto_duration), self.phase)?);
+        if self.phase.is_some() && self.every.len() != 1 {
+            return Err(Failure::usage("--phase needs exactly one --every"));
+        }
+        rules.extend(self.every.iter().map(|length| every(*length, self.phase)));
         for at in &self.at {
             rules.push(Rule::AtTime(instant(at, &current.time_zone)?));
         }
@@ -217,63 +209,52 @@ impl TimingArgs {
             || self.delay.is_some()
     }
 
-    /// Replaces the excludes of each kind that a flag names (DEF-1).
-    fn exclude(&self, exclude: &mut Vec<pb::Rule>, zone: &str, entries: &mut Entries) -> Result<(), Failure> {
+    /// Edits the excludes of each kind that a flag names (DEF-1).
+    fn exclude(&self, exclude: &mut Vec<pb::Rule>, zone: &str) -> Result<(), Failure> {
         use pb::rule::Rule;
-        let mut replace = |flag, is_of_kind: fn(&Rule) -> bool, given: Vec<Rule>| {
+        if self.exclude_phase.is_some() && self.exclude_every.len() != 1 {
+            return Err(Failure::usage("--exclude-phase needs exactly one --exclude-every"));
+        }
+        let mut edit = |flag, is_of_kind: fn(&Rule) -> bool, given: Vec<Change<Rule>>| {
             let is_of_kind = |rule: &pb::Rule| rule.rule.as_ref().is_some_and(is_of_kind);
-            let given = given.into_iter().map(|rule| pb::Rule { rule: Some(rule) }).collect();
-            entries.replace_kind(flag, (&mut *exclude, is_of_kind), given, in_short);
+            let given = entries::read(&given, |rule| Ok(pb::Rule { rule: Some(rule.clone()) }))?;
+            entries::edit_kind(flag, (&mut *exclude, is_of_kind), &given, in_short)
         };
-        if !self.exclude_cron.is_empty() {
-            let given = Named::all(&self.exclude_cron).map(|expression| cron(expression, false)).collect();
-            replace("--exclude-cron", |rule| matches!(rule, Rule::Cron(_)), given);
-        }
-        if !self.exclude_quartz.is_empty() {
-            let given =
-                Named::all(&self.exclude_quartz).map(|expression| quartz(expression, false)).collect();
-            replace("--exclude-quartz", |rule| matches!(rule, Rule::Quartz(_)), given);
-        }
-        if !self.exclude_every.is_empty() {
-            let every = self.exclude_every.iter().filter_map(|every| every.proto());
-            let given = intervals("exclude-", every, self.exclude_phase)?;
-            replace("--exclude-every", |rule| matches!(rule, Rule::Interval(_)), given);
-        }
-        if !self.exclude_at.is_empty() {
-            let given = Named::all(&self.exclude_at).map(|time| excluded_instant(time, zone));
-            replace("--exclude-at", |rule| matches!(rule, Rule::AtTime(_)), given.collect::<Result<_, _>>()?);
-        }
-        if !self.exclude_at_local.is_empty() {
-            let given =
-                Named::all(&self.exclude_at_local).map(|at| Rule::AtLocalTime(at.to_owned())).collect();
-            replace("--exclude-at-local", |rule| matches!(rule, Rule::AtLocalTime(_)), given);
-        }
-        if !self.exclude_calendar_rule.is_empty() {
-            let given =
-                Named::all(&self.exclude_calendar_rule).map(|text| calendar_rule(text).map(Rule::Calendar));
-            let given = given.collect::<Result<_, _>>()?;
-            replace("--exclude-calendar-rule", |rule| matches!(rule, Rule::Calendar(_)), given);
-        }
-        Ok(())
+        let given = entries::read(&self.exclude_cron, |expression| Ok(cron(expression, false)))?;
+        edit("--exclude-cron", |rule| matches!(rule, Rule::Cron(_)), given)?;
+        let given = entries::read(&self.exclude_quartz, |expression| Ok(quartz(expression, false)))?;
+        edit("--exclude-quartz", |rule| matches!(rule, Rule::Quartz(_)), given)?;
+        let given = entries::read(&self.exclude_every, |length| Ok(every(*length, self.exclude_phase)))?;
+        edit("--exclude-every", |rule| matches!(rule, Rule::Interval(_)), given)?;
+        let given = entries::read(&self.exclude_at, |time| excluded_instant(time, zone))?;
+        edit("--exclude-at", |rule| matches!(rule, Rule::AtTime(_)), given)?;
+        let given = entries::read(&self.exclude_at_local, |time| Ok(Rule::AtLocalTime(time.clone())))?;
+        edit("--exclude-at-local", |rule| matches!(rule, Rule::AtLocalTime(_)), given)?;
+        let given =
+            entries::read(&self.exclude_calendar_rule, |rule| calendar_rule(rule).map(Rule::Calendar))?;
+        edit("--exclude-calendar-rule", |rule| matches!(rule, Rule::Calendar(_)), given)
     }
 
-    /// Replaces the calendars of each mode that a flag names (DEF-1).
-    fn calendars(&self, calendars: &mut Vec<pb::CalendarUse>, entries: &mut Entries) {
+    /// Edits the calendars of each mode that a flag names (DEF-1).
+    fn calendars(&self, calendars: &mut Vec<pb::CalendarUse>) -> Result<(), Failure> {
         use pb::calendar_use::Mode;
         for (flag, names, mode) in [
             ("--calendar", &self.calendar, Mode::Include),
             ("--exclude-calendar", &self.exclude_calendar, Mode::Exclude),
             ("--freeze-calendar", &self.freeze_calendar, Mode::Freeze),
         ] {
-            if !names.is_empty() {
-                let used = |name: &str| pb::CalendarUse { calendar: name.to_owned(), mode: mode.into() };
-                let of_mode = (&mut *calendars, |used: &pb::CalendarUse| used.mode() == mode);
-                entries.replace_kind(flag, of_mode, Named::all(names).map(used).collect(), |used| {
-                    used.calendar.clone()
-                });
-            }
+            let given = entries::read(names, |name| {
+                Ok(pb::CalendarUse { calendar: name.clone(), mode: mode.into() })
+            })?;
+            let of_mode = (&mut *calendars, |used: &pb::CalendarUse| used.mode() == mode);
+            entries::edit_kind(flag, of_mode, &given, |used| used.calendar.clone())?;
         }
+        Ok(())
     }
+}
+
+fn interval(typed: &str) -> Result<Change<Duration>, String> {
+    Change::parse(typed, |length| parse_duration(length).map_err(|error| error.to_string()))
 }
 
 fn in_short(rule: &pb::Rule) -> String {
@@ -303,19 +284,9 @@ fn spring(expression: &str, allow_never: bool) -> pb::rule::Rule {
     pb::rule::Rule::Cron(pb::Cron { expression, allow_never, dialect, ..Default::default() })
 }
 
-/// The rules of `--every` and `--phase`, or of these flags with a prefix.
-fn intervals(
-    prefix: &str,
-    every: impl Iterator<Item = prost_types::Duration>,
-    phase: Option<Duration>,
-) -> Result<Vec<pb::rule::Rule>, Failure> {
-    let phase = phase.map(text::proto_duration);
-    let rules: Vec<_> =
-        every.map(|every| pb::rule::Rule::Interval(pb::Interval { every: Some(every), phase })).collect();
-    if phase.is_some() && rules.len() != 1 {
-        return Err(Failure::usage(format!("--{prefix}phase needs exactly one --{prefix}every")));
-    }
-    Ok(rules)
+fn every(length: Duration, phase: Option<Duration>) -> pb::rule::Rule {
+    let (every, phase) = (Some(text::proto_duration(length)), phase.map(text::proto_duration));
+    pb::rule::Rule::Interval(pb::Interval { every, phase })
 }
 
 /// Reads a time to come: an instant with an offset, or a local time of a zone.

@@ -20,7 +20,7 @@ pub(super) struct UpkeepArgs {
     /// Maximum time between two successes, or `none` for the default of two periods.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     success_within: Option<Limit>,
-    /// Raise an alert when an attempt takes longer than this, or `none` for never. The run continues.
+    /// Raise an alert when an attempt takes longer than this, or `none` for the default: 1h, unless --attempt-timeout is shorter than 30d. The run continues.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     warn_after: Option<Limit>,
     /// Raise an alert when a run is not done this long after its instant, or is not expected to be; or `none`. The
