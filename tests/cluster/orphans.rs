@@ -94,14 +94,16 @@ async fn a_running_command_dies_with_its_executor_and_the_daemon_of_a_finished_o
 #[tokio::test]
 async fn a_cancelled_run_ends_after_its_descendants_in_other_groups() {
     let host = Host::start().await;
-    let command = "timeout 1h HOLD own-group & (trap '' TERM; exec setsid HOLD deaf) & wait";
+    let command = "timeout 1h HOLD own-group & (trap '' TERM; exec setsid HOLD deaf) & \
+        (late() { timeout 1h HOLD late; }; trap late TERM; sleep 600 & touch ready.held; wait) & wait";
     host.trigger("running", command, &[]).await;
-    host.until("not all have begun", || host.has_begun("own-group") && host.has_begun("deaf")).await;
+    host.until("not all have begun", || ["own-group", "deaf", "ready"].iter().all(|it| host.has_begun(it)))
+        .await;
     let run = until_at(&host.0, &[1], "run list running -o name", "running").await;
     host.0.cli(&[1], &["run", "cancel", &run, "--reason", "test"]).await.unwrap().ok().unwrap();
     host.until("SIGTERM does not reach it", || !host.lives("own-group")).await;
     until_at(&host.0, &[1], "run list running", "CANCELLED").await;
-    host.until("SIGKILL does not reach it", || !host.lives("deaf")).await;
+    host.until("SIGKILL does not reach it", || !host.lives("deaf") && !host.lives("late")).await;
 }
 
 #[tokio::test]

@@ -21,12 +21,14 @@ pub(super) struct Group {
     leader: Option<Pid>,
     /// The groups that got a signal. Programs such as `timeout` and `su` begin their own, which cannot be found once their parent has ended.
     signalled: BTreeSet<Pid>,
+    /// The descendants at the last signal. They may start further ones after their parent has ended.
+    descendants: Vec<Pid>,
 }
 
 impl Group {
     pub(super) fn led_by(child: Option<u32>) -> Self {
         let leader = child.and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
-        Self { leader, signalled: BTreeSet::new() }
+        Self { leader, signalled: BTreeSet::new(), descendants: Vec::new() }
     }
 
     /// Lets it die with this process (ORPHAN-1).
@@ -37,11 +39,19 @@ impl Group {
     /// Signals the group, and those of its descendants.
     pub(super) fn signal(&mut self, signal: Signal) {
         self.signalled.extend(self.leader);
-        let mut unvisited = Vec::from_iter(self.signalled.iter().copied());
+        let mut unvisited = std::mem::take(&mut self.descendants);
+        // A number may belong to another process by now.
+        unvisited
+            .retain(|process| getpgid(Some(*process)).is_ok_and(|group| self.signalled.contains(&group)));
+        unvisited.extend(self.leader);
+        let mut visited = BTreeSet::new();
         while let Some(process) = unvisited.pop() {
-            self.signalled.extend(getpgid(Some(process)).ok().filter(|group| *group != getpgrp()));
-            unvisited.extend(children(process));
+            if visited.insert(process) {
+                self.signalled.extend(getpgid(Some(process)).ok().filter(|group| *group != getpgrp()));
+                unvisited.extend(children(process));
+            }
         }
+        self.descendants.extend(visited);
         // The number of a group that has ended may soon belong to another.
         self.signalled.retain(|group| killpg(*group, signal) != Err(Errno::ESRCH));
     }
