@@ -83,6 +83,11 @@ async fn rights_hold_through_every_node() {
             assert_eq!(outcomes, expected, "{right:?} through node {node}, led by {}", nodes[0]);
         }
     }
+    // A report covers the namespaces that its caller may view, and so does the search for their zone.
+    let mut report = tokio::process::Command::new(belfry_tests::binary::belfry().unwrap());
+    report.args(["report", "--from", "yesterday", "--endpoint", &cluster.endpoint(1)]);
+    let report = report.env_clear().env("BELFRY_TOKEN", &tokens["view"]).output().await.unwrap();
+    assert!(report.status.success(), "{report:?}");
     // Each change has one entry, with its account, also through a follower.
     let audit = cluster.cli(&[1], &["audit", "-o", "json"]).await.unwrap().ok().unwrap();
     let audit: serde_json::Value = serde_json::from_str(&audit).unwrap();

@@ -55,7 +55,10 @@ async fn wait_for_runs(cluster: &Cluster, flags: &str, count: usize) -> Vec<Stri
 
 /// Ends the timing of a schedule, and waits for its runs. A pause would hold its repair.
 async fn end_timing(cluster: &Cluster, name: &str) {
-    cli(cluster, &format!("schedule set {name} --at 2099-01-01T00:00:00Z")).await.ok().unwrap();
+    cli(cluster, &format!("schedule set {name} --at 2099-01-01T00:00:00Z --cron @yearly"))
+        .await
+        .ok()
+        .unwrap();
     let began = Instant::now();
     while !runs(cluster, "--state due,running").await.is_empty() {
         assert!(began.elapsed() < PATIENCE, "runs still wait");

@@ -27,6 +27,7 @@ async fn one_command_repairs_a_chain_with_items_although_it_is_given_twice_and_t
     create(&cluster, "close", "--after post").await;
     create(&cluster, "undo", "--after post:failed").await;
     create(&cluster, "shop/mail", "--every 1s --max-runs 1").await;
+    cli(&cluster, "schedule set post --by-hand").await.ok().unwrap();
     let soon = belfry_timing::format_time(belfry_tests::scenario::now_ms() / 1000 * 1000 + 2000);
     cli(&cluster, &format!("schedule set post --at {soon} --allow-past")).await.ok().unwrap();
     until(&cluster, "run list undo", "FAILED").await;

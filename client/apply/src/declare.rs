@@ -231,7 +231,7 @@ async fn declare(
 fn would_open_pools(stored: &pb::Namespace) -> ClientError {
     let (name, pools, mut found) = (last(&stored.name), stored.pools.join(", "), Violations::default());
     let why = format_args!(
-        "is left out, which would open the pool default to {name}: write `pools: [{pools}]`, or run `belfry namespace set {name} --pools none`"
+        "is empty or left out, which would open the pool default to {name}: write `pools: [{pools}]`, or run `belfry namespace set {name} --pools none`"
     );
     found.add("namespace.pools", why);
     ClientError::invalid(found)

@@ -18,8 +18,16 @@ const GUESSES: [(&[&str], &str); 6] = [
     (&["subcommand 'retry'"], RUN_AGAIN),
 ];
 /// The flags whose values are usually minutes or hours.
-const LIMITS: [&str; 6] =
-    ["every", "attempt_timeout", "start_deadline", "keep_for", "success_within", "done_within"];
+const LIMITS: [&str; 8] = [
+    "until",
+    "warn_after",
+    "every",
+    "attempt_timeout",
+    "start_deadline",
+    "keep_for",
+    "success_within",
+    "done_within",
+];
 /// The flags that take one `KEY=VALUE` each. A variable's value may have further pairs.
 const PAIRS: [&str; 2] = ["labels", "executor_labels"];
 const PAUSE_ALL: &str =
@@ -62,7 +70,8 @@ pub(crate) fn slip(mut matches: &ArgMatches, words: &[OsString]) -> Option<&'sta
     let creates = path == ["schedule", "create"];
     let slips = [
         (
-            defines && has_value(&LIMITS, |value| value.parse::<u64>().is_ok_and(|number| number > 0)),
+            (defines || path == ["schedule", "pause"])
+                && has_value(&LIMITS, |value| value.parse::<u64>().is_ok_and(|number| number > 0)),
             "a duration needs its unit: write 4s, 4m or 4h",
         ),
         (
@@ -140,6 +149,7 @@ mod tests {
             ("logs a -o json", "run get"),
             ("schedule set a --attempt-timeout 4", "its unit"),
             ("schedule create a --every 5", "its unit"),
+            ("schedule pause a --reason b --until 1700", "its unit"),
             ("schedule set a --label team=fin,tier=low", "repeat the flag"),
         ] {
             assert!(slip_of(line).is_some_and(|why| why.contains(meant)), "{line}: {:?}", slip_of(line));

@@ -32,6 +32,8 @@ pub struct Mask {
     misfire: bool,
     /// True if policies with default values follow a change of `owes`.
     follows_owes: bool,
+    /// True if the default time limit follows the kind of the target.
+    follows_target: bool,
 }
 
 impl Mask {
@@ -44,7 +46,13 @@ impl Mask {
     pub fn read(mask: Option<&prost_types::FieldMask>, found: &mut Violations) -> Self {
         let paths = mask.map_or(&[][..], |mask| &mask.paths);
         if paths.is_empty() || paths == ["*"] {
-            return Self { paths: None, overlap: false, misfire: false, follows_owes: false };
+            return Self {
+                paths: None,
+                overlap: false,
+                misfire: false,
+                follows_owes: false,
+                follows_target: false,
+            };
         }
         let known = LazyCell::new(known_paths);
         let read = |path: &str| {
@@ -63,7 +71,14 @@ impl Mask {
         let [overlap, misfire] =
             ["policies.overlap_policy", "policies.misfire_policy"].map(|path| paths.contains(path));
         let follows_owes = !paths.contains("policies");
-        Self { paths: Some(paths.into_iter().filter_map(read).collect()), overlap, misfire, follows_owes }
+        let follows_target = follows_owes && !paths.contains("policies.attempt_timeout");
+        Self {
+            paths: Some(paths.into_iter().filter_map(read).collect()),
+            overlap,
+            misfire,
+            follows_owes,
+            follows_target,
+        }
     }
 
     /// `current` with the masked fields of `given`.
@@ -85,6 +100,12 @@ impl Mask {
         let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
         let merged = merge(&paths, &current.encode_to_vec(), &given.encode_to_vec());
         let mut merged = pb::Schedule::decode(merged.as_slice()).expect(SOUND);
+        if self.follows_target
+            && let Some(policies) = &mut merged.policies
+            && policies.attempt_timeout == defaults::attempt_timeout(current.target.as_ref())
+        {
+            policies.attempt_timeout = defaults::attempt_timeout(merged.target.as_ref());
+        }
         if self.follows_owes {
             unset_defaults(&current, &mut merged, self);
         }
@@ -122,7 +143,8 @@ fn unset_defaults(before: &pb::Schedule, after: &mut pb::Schedule, mask: &Mask) 
 pub(crate) fn copy(paths: &[String], from: &pb::Schedule, to: &pb::Schedule) -> pb::Schedule {
     let numbers = |path: &String| Some(fields(path)?.iter().map(FieldDescriptor::number).collect());
     let paths = paths.iter().filter_map(numbers).collect();
-    Mask { paths: Some(paths), overlap: false, misfire: false, follows_owes: false }.merged(to, from)
+    Mask { paths: Some(paths), overlap: false, misfire: false, follows_owes: false, follows_target: false }
+        .merged(to, from)
 }
 
 const SOUND: &str = "it was just encoded";

@@ -155,12 +155,12 @@ impl Reader<'_> {
         schedule
     }
 
-    /// Refuses a new `warn_after` that no attempt would reach. A handler can ask for more time.
+    /// Refuses an edit after which no attempt would reach `warn_after`. A handler can ask for more time.
     fn check_alert_precedes_kill(&self, schedule: &pb::Schedule, found: &mut Violations) {
-        let [given, stored] = [schedule, self.stored].map(|it| it.liveness.and_then(|it| it.warn_after));
-        let limit = schedule.policies.as_ref().and_then(|it| it.attempt_timeout);
+        let [given, stored] = [schedule, self.stored]
+            .map(|it| Some((span(it.liveness?.warn_after?), span(it.policies.as_ref()?.attempt_timeout?))));
         let target = schedule.target.as_ref().and_then(|it| it.target.as_ref());
-        if let Some((alert, limit)) = given.map(span).zip(limit.map(span))
+        if let Some((alert, limit)) = given
             && given != stored
             && alert > limit
             && !matches!(target, Some(pb::target::Target::Handler(_)))

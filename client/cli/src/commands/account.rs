@@ -53,7 +53,7 @@ pub(crate) struct NameArgs {
 pub(crate) struct SetArgs {
     /// The account.
     name: String,
-    /// Let it read a namespace: schedules, runs and their output. `*` stands for all namespaces.
+    /// Let it only read a namespace: schedules, runs and their output. `*` stands for all namespaces.
     #[arg(long, value_name = "NAMESPACE", value_delimiter = ',')]
     view: Vec<String>,
     /// Let it also trigger, pause, cancel and settle there.
@@ -145,7 +145,7 @@ impl SetArgs {
         match self.login.as_deref() {
             Some("none") => account.login = None,
             Some(issuer) => {
-                // The same claims may name somebody else at another issuer.
+                // Claims name a person only at their own issuer.
                 account.login.take_if(|login| login.issuer != issuer);
                 let login = account.login.get_or_insert_default();
                 issuer.clone_into(&mut login.issuer);

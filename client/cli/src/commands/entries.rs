@@ -112,6 +112,21 @@ pub(crate) fn edit<T: Clone>(
     Ok(())
 }
 
+/// Edits a list that stands for its `defaults` while it is empty. The removal of its last entry would allow more, not less.
+pub(crate) fn edit_allowed<T: Clone + ToString>(
+    flag: &str,
+    (list, defaults): (&mut Vec<T>, &str),
+    changes: &[Change<T>],
+) -> Result<(), Failure> {
+    edit(flag, list, changes, T::to_string)?;
+    if list.is_empty() && matches!(changes.last(), Some(Change::Remove(_))) {
+        return Err(Failure::usage(format!(
+            "{flag} would remove the last entry, which allows {defaults}: add another, or write {flag} none"
+        )));
+    }
+    Ok(())
+}
+
 /// Edits the entries of one kind in a list of several kinds.
 pub(crate) fn edit_kind<T: Clone>(
     flag: &str,

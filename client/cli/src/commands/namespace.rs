@@ -82,7 +82,7 @@ impl SetArgs {
         if let Some(description) = &self.description {
             namespace.description.clone_from(description);
         }
-        entries::edit("--pools", &mut namespace.pools, &self.pools, String::clone)
+        entries::edit_allowed("--pools", (&mut namespace.pools, "the pool default"), &self.pools)
     }
 }
 

@@ -1,12 +1,12 @@
 //! The flags for a range of instants, and the zone in which a command reads and shows times.
 //!
-//! - ZONE-1: a time without an offset is in the zone of `--tz`, or else in the zone that the selected schedules share. If they share
+//! - TYPED-1: a time without an offset is in the zone of `--tz`, or else in the zone that the selected schedules share. If they share
 //!   none, the command is refused.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belfry_sdk::{ClientError, pb};
+use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::{DurationError, TimeZone, parse_duration, parse_time};
 use clap::Args;
 
@@ -67,24 +67,35 @@ impl<'a> Selection<'a> {
                 read => zones.insert(zone(&read?)),
             };
         }
-        let mut pages = schedules(&client, &self.parent);
-        while self.names.is_empty()
-            && zones.len() < 2
-            && let Some(page) = pages
-                .next()
-                .await
-                .map_err(|failure| failure.about("without --tz, the zones of the schedules are needed"))?
-        {
-            zones.extend(
-                page.iter().filter(|it| self.selector.is_none_or(|all| all.fits(&it.labels))).map(zone),
-            );
+        let parents = if self.names.is_empty() { viewable(&client, &self.parent).await? } else { Vec::new() };
+        for parent in parents {
+            let mut pages = schedules(&client, &parent);
+            while zones.len() < 2
+                && let Some(page) = pages.next().await?
+            {
+                zones.extend(
+                    page.iter().filter(|it| self.selector.is_none_or(|all| all.fits(&it.labels))).map(zone),
+                );
+            }
         }
         Ok(zones)
     }
 }
 
+/// The parents whose lists make up that of `parent`. An account that may view only some namespaces cannot list all at once.
+async fn viewable(client: &Client, parent: &str) -> Result<Vec<String>, Failure> {
+    if parent == "namespaces/-"
+        && let Some(account) = client.who_am_i(pb::WhoAmIRequest {}).await?.account
+        && !account.admin
+        && !account.namespaces.contains_key("*")
+    {
+        return Ok(account.namespaces.keys().map(|name| format!("namespaces/{name}")).collect());
+    }
+    Ok(vec![parent.to_owned()])
+}
+
 impl ZoneArgs {
-    /// The clock by which some times are read (ZONE-1).
+    /// The clock by which some times are read (TYPED-1).
     pub(crate) async fn clock_for(
         &self,
         context: &Context,

@@ -107,7 +107,7 @@ fn an_edit_keeps_the_other_variables_unless_the_person_drops_them() {
     }
 }
 
-/// Checks ZONE-1.
+/// Checks TYPED-1.
 #[belfry_limit::test]
 fn a_typed_time_is_in_the_zone_that_the_schedules_share() {
     let folder = tempfile::tempdir().unwrap();
@@ -125,7 +125,12 @@ fn a_typed_time_is_in_the_zone_that_the_schedules_share() {
         let paused = succeed(&dev, &format!("{pause} {selection}")).stdout;
         assert!(paused.contains(&format!("2099-01-01T{until}:00Z")), "{selection}: {paused}");
     }
-    for line in [&format!("{pause} a c"), "report --from 2020-01-01T09:00", "run list --since yesterday"] {
+    for line in [
+        &format!("{pause} a c"),
+        "report --from 2020-01-01T09:00",
+        "run list --since yesterday",
+        "simulate --outage 1h --at 09:00",
+    ] {
         let refused = dev.run(&line.split(' ').collect::<Vec<_>>());
         assert!(refused.code == Some(2) && refused.stderr.contains("add --tz"), "{line}: {}", refused.stderr);
     }
@@ -138,8 +143,13 @@ fn a_setting_that_cannot_work_is_refused() {
     let dev = Dev::start(folder.path());
     succeed(&dev, "schedule create a --cron @yearly --attempt-timeout 1h --command true");
     succeed(&dev, "channel set ops --webhook http://127.0.0.1:9 --remind 1h");
+    succeed(&dev, "schedule create b --by-hand --url http://127.0.0.1:9 --success-code 200 --warn-after 30m");
+    succeed(&dev, "namespace set shop --pools erp");
     for (line, words) in [
         ("schedule set a --warn-after 2h", "after the attempt is killed"),
+        ("schedule set b --attempt-timeout 10m", "after the attempt is killed"),
+        ("schedule set b --success-code 200-", "allows 200 to 299"),
+        ("namespace set shop --pools erp-", "allows the pool default"),
         ("schedule set a --at 2099-01-01T09:00", "would end the recurrence"),
         ("schedule set a --env export\tA=1", "has white space"),
         ("schedule set a --timeout 4h --priority 1", "--attempt-timeout"),
@@ -151,6 +161,8 @@ fn a_setting_that_cannot_work_is_refused() {
         assert!(refused.code != Some(0) && refused.stderr.contains(words), "{line}: {}", refused.stderr);
     }
     assert!(succeed(&dev, "schedule get a -o json").stdout.contains(r#""generation":1"#));
+    let command = succeed(&dev, "schedule set b --command true -o json").stdout;
+    assert!(command.contains(r#""attempt_timeout":"30d""#), "{command}");
 }
 
 #[belfry_limit::test]

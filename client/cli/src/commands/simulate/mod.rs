@@ -27,6 +27,7 @@ use clap::Args;
 use self::outage::Outage;
 use self::report::Report;
 use super::common::{Selector, items, schedules};
+use super::range::{Selection, ZoneArgs};
 use super::timings::Timings;
 use super::{Context, converse};
 use crate::exit::Failure;
@@ -45,6 +46,8 @@ pub(crate) struct SimulateArgs {
     /// Start of the outage: 2026-11-23T02:00:00Z. Default: now.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
+    #[command(flatten)]
+    zone: ZoneArgs,
     /// Only schedules with these labels: `team=billing,tier!=test`.
     #[arg(short = 'l', long, default_value = "", value_parser = Selector::parse, hide_default_value = true)]
     selector: Selector,
@@ -58,7 +61,9 @@ pub(crate) struct SimulateArgs {
 
 pub(crate) fn run(context: &Context, args: &SimulateArgs) -> Result<(), Failure> {
     converse(async {
-        let span = Downtime::read(args)?;
+        let selection = Selection::of(context, &[], Some(&args.selector));
+        let span =
+            Downtime::read(args, &args.zone.clock_for(context, &selection, &[args.at.as_deref()]).await?)?;
         let client = context.client()?;
         let mut timings = Timings::read_with_spreads(&client, &context.parent()).await?;
         let schedules = Box::pin(read(&client, &context.parent(), &args.selector)).await?;
@@ -130,14 +135,14 @@ struct Downtime {
 }
 
 impl Downtime {
-    fn read(args: &SimulateArgs) -> Result<Self, Failure> {
+    fn read(args: &SimulateArgs, clock: &Clock) -> Result<Self, Failure> {
         if args.outage.is_zero() || args.outage > OUTAGE_MAX {
             return Err(Failure::usage(
                 "an outage must be longer than 0s and at most 31d: choose another --outage",
             ));
         }
         let from = match &args.at {
-            Some(at) => Clock::utc().read(at, Toward::Future)?,
+            Some(at) => clock.read(at, Toward::Future)?,
             None => text::now_millis(),
         };
         let long = i64::try_from(args.outage.as_millis()).expect("it is at most a month");

@@ -49,7 +49,7 @@ fn report(schedules: Vec<pb::Schedule>, flags: &str) -> Result<Value, Failure> {
     })?;
     let mut timings = Timings::with([(name, calendar.into())].into(), BTreeMap::new());
     let args = parse(&format!("--at 2026-11-23T02:00:00Z {flags}"));
-    Ok(json!(simulate(schedules, &mut timings, Downtime::read(&args)?, &args)?))
+    Ok(json!(simulate(schedules, &mut timings, Downtime::read(&args, &crate::times::Clock::utc())?, &args)?))
 }
 
 /// The totals of 13 hours that are not 0, and the last start of the recovery.

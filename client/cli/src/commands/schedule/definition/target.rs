@@ -252,7 +252,7 @@ impl TargetArgs {
         if codes.is_empty() && !stored.url.is_empty() {
             codes.extend(defaults::SUCCESS_CODES);
         }
-        entries::edit("--success-code", codes, &self.success_codes, u32::to_string)?;
+        entries::edit_allowed("--success-code", (&mut *codes, "200 to 299"), &self.success_codes)?;
         if codes.iter().copied().eq(defaults::SUCCESS_CODES) {
             codes.clear();
         }

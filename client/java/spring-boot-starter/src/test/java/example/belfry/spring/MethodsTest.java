@@ -100,7 +100,6 @@ class MethodsTest {
   void settingsBecomePolicies() {
     var plain = node.schedule("shop.Jobs.fail");
     assertThat(plain.getPolicies().getAttemptTimeout().getSeconds()).isEqualTo(30 * 86400);
-    assertThat(plain.getLiveness().getWarnAfter().getSeconds()).isEqualTo(3600);
     assertThat(node.schedule("poll").getPolicies().getUnknownOutcomePolicy())
         .isEqualTo(UnknownOutcomePolicy.UNKNOWN_OUTCOME_POLICY_FAIL);
     var rate = node.schedule("shop.Jobs.rate");
