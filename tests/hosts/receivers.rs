@@ -32,7 +32,7 @@ async fn start(smtp: Option<SocketAddr>, hosts: &[String]) -> Cluster {
 }
 
 async fn belfry(cluster: &Cluster, line: &str) -> String {
-    notify::belfry(cluster, &format!("{line} --timeout 1m")).await
+    notify::belfry(cluster, &format!("--timeout 1m {line}")).await
 }
 
 /// Starts one run of a new schedule.
@@ -154,7 +154,8 @@ async fn resend_2_each_peer_gets_each_alert_and_a_missed_resolution() {
     let hosts = [silent.local_addr().unwrap(), first.address, second.address].map(|it| it.to_string());
     let cluster = start(None, &hosts).await;
     let set_peers = async |peers: &[String]| {
-        let receiver = format!("--alertmanager http://{} --alertmanager-peer {}", hosts[0], peers.join(","));
+        let receiver =
+            format!("--alertmanager http://{} --alertmanager-peer none,{}", hosts[0], peers.join(","));
         belfry(&cluster, &format!("channel set billing/central {receiver} --every-run failed")).await;
     };
     set_peers(&hosts[1..]).await;
