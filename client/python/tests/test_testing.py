@@ -86,7 +86,9 @@ def test_an_update_keeps_the_pause_and_what_it_does_not_name(client: belfry.Clie
         client.pause("kept", "")
     paused = client.pause("kept", "holidays")
     assert (paused.state, paused.pause_reason) == ("PAUSED", "holidays")
-    kept = client.ensure("kept", at=EIGHT, handler="h", no_retry_codes=[], tz=UTC)
+    with pytest.raises(belfry.InvalidArgument, match="would end the recurrence"):
+        client.ensure("kept", at=EIGHT, handler="h")
+    kept = client.ensure("kept", at=EIGHT, every=365 * 86_400, start=EIGHT, handler="h", no_retry_codes=[], tz=UTC)
     assert (kept.state, kept.settings["priority"], kept.tz, kept.next_time) == ("PAUSED", 7, "UTC", EIGHT)
     assert not kept.settings.keys() & {"cron", "exclude_cron", "no_retry_codes"}
     assert client.resume("kept").state == "ACTIVE"
