@@ -121,7 +121,7 @@ impl ZoneArgs {
             return Clock::of(self.tz.as_deref().unwrap_or_default());
         }
         let zones = Selection::of(context, names, None).zones(context).await.unwrap_or_default();
-        Clock::of(zones.first().filter(|_| zones.len() == 1).map_or("", String::as_str))
+        if let [shared] = &Vec::from_iter(zones)[..] { Clock::of(shared) } else { Ok(Clock::utc()) }
     }
 }
 
