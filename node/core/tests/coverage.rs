@@ -266,9 +266,9 @@ impl Life {
             executor_name: "e".into(),
             begins,
         }]));
-        // since-success does the work of an UNKNOWN run again, as the manual says.
+        // Below feature level 11, since-success does the work of an UNKNOWN run again.
         let begun = self.state.run(run).unwrap();
-        if begun.is_remedy() {
+        if begun.is_remedy() || self.state.has(Feature::Periods) {
             return;
         }
         for lost in self.did_work.iter().filter_map(|id| self.state.run(*id)) {

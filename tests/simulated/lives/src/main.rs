@@ -41,6 +41,9 @@ struct Flags {
     /// Play only the lives with ordinary jobs.
     #[arg(long)]
     ordinary: bool,
+    /// Play only the lives that draw this setting, such as `window-policy`.
+    #[arg(long, value_name = "SETTING")]
+    with: Option<String>,
     /// The feature level. Some lives begin below it, and rise to it.
     #[arg(long, default_value_t = belfry_core::FEATURE_LEVEL)]
     level: u32,
@@ -60,7 +63,10 @@ fn main() -> ExitCode {
     let mut lives = 0;
     let both = |seed| [(seed, draw::acts(seed)), (seed, draw::ordinary_acts(seed))];
     for (seed, acts) in (flags.from..flags.from + flags.seeds).flat_map(both) {
-        if flags.ordinary && acts[0].verb != draw::Verb::Ordinary {
+        let draws = |setting: &str| acts.iter().any(|act| act.options.contains_key(setting));
+        if (flags.ordinary && acts[0].verb != draw::Verb::Ordinary)
+            || !flags.with.as_deref().is_none_or(draws)
+        {
             continue;
         }
         lives += 1;

@@ -54,7 +54,7 @@ pub enum AfterLoss {
     /// None.
     #[default]
     Nothing,
-    /// A later run of the timing or a trigger: under `since-success`, and for a one-off.
+    /// A later run of the timing or a trigger: under `since-success` with `--owes latest`, and for a one-off.
     NextRun,
     /// Any run: under `--on-unknown retry` and `fail`.
     AnyRun,

@@ -75,6 +75,9 @@ impl Step<'_> {
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
         // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was done.
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
+        let widened =
+            (run.attempt.0 > 0 && self.state.covers_since_success(run) && !self.state.is_before_11())
+                .then(|| Window::new(window.start, own.start));
         match booking {
             Booking::Done { .. } if !window.is_empty() => {
                 // The trigger of a one-off has covered time beyond its instant.
@@ -85,6 +88,7 @@ impl Step<'_> {
             Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_owed() => {
                 let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
                 self.owe_downstream(schedule, &excused.unwrap_or_default());
+                widened.into_iter().for_each(|time| self.owe_widened(schedule, time));
                 if self.state.runs[&id].attempt.0 > 0 {
                     self.note_shared_rerun(id);
                 }

@@ -4,6 +4,7 @@ use crate::data::coverage::{Doubt, Window, WorkSign};
 use crate::data::definition::UnknownOutcomePolicy;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::schedule::Schedule;
 use crate::rules::State;
 
 impl State {
@@ -75,6 +76,15 @@ impl State {
     /// Notes that the work of a nominal time may have been done twice.
     pub(crate) fn note_doubled(&mut self, id: ScheduleId, at: UnixMillis) {
         self.change_coverage(id, |coverage| _ = coverage.doubled.insert(at));
+    }
+
+    /// The windows whose doubts keep a repeat, a backfill or a resume from running them (DOUBT-3). The consent of a repair is not theirs.
+    pub fn barred(&self, schedule: &Schedule) -> Vec<Window> {
+        if self.is_before_11() {
+            return schedule.signs_of_other_runs().collect();
+        }
+        let all = schedule.coverage().into_iter();
+        all.flat_map(|it| it.open_doubts(Window::ALL).chain(it.agreed.keys().copied())).collect()
     }
 
     fn has_doubts(&self, id: ScheduleId) -> bool {

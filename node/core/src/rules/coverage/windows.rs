@@ -4,12 +4,14 @@
 //!
 //! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not done. It stops at
 //!   time that is done, held by another run, possibly done or dismissed. Remedies, and triggers that run beside others, keep
-//!   their windows. A run of a chain also stops at time that its guard would not release.
-//! - WINDOW-2: a success books the whole window as done. Any other ending books only the window that the run had before.
+//!   their windows. A run of a chain also stops at time that its guard would not release. Under `Owes::Latest` it covers an
+//!   attempt that may have done its work, because its success would dismiss that time.
+//! - WINDOW-2: a success books the whole window as done. Any other ending books only the window that the run had before. A failure
+//!   also makes the excused time in the rest owed, because the next window may stop before it.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
 use crate::data::coverage::{PeriodKind, Window};
-use crate::data::definition::WindowPolicy;
+use crate::data::definition::{Owes, WindowPolicy};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Series, Trigger};
 use crate::rules::chains::READS_PER_ROW;
@@ -81,6 +83,18 @@ impl Step<'_> {
         }
     }
 
+    /// Makes the excused time owed over which a run that has failed had widened (WINDOW-2).
+    pub(super) fn owe_widened(&mut self, id: ScheduleId, widened: Window) {
+        let is_excused = |kind: PeriodKind| kind.is_excused() && is_left_to_the_next(kind);
+        let (excused, now) = (self.state.stored_periods(id).parts(widened, is_excused), self.now);
+        if !excused.is_empty() {
+            self.owe_downstream(id, &excused);
+            self.state.change_coverage(id, |coverage| {
+                coverage.rebook(widened, now, |kind| is_excused(kind).then_some(PeriodKind::Missed));
+            });
+        }
+    }
+
     /// Takes time that turned out to be done out of the widened windows of runs that wait.
     pub(super) fn narrow_waiting(&mut self, schedule: ScheduleId, done: Window) {
         let waiting =
@@ -94,7 +108,7 @@ impl Step<'_> {
 
     /// Takes time out of a widened window that turned out to be done during an attempt.
     ///
-    /// The run of 03:00 covers the UNKNOWN hour of 02:00, too. A person settles that as done at 03:05, and the attempt
+    /// Under `Owes::Latest`, the run of 03:00 covers the UNKNOWN hour of 02:00, too. A person settles that as done at 03:05, and the attempt
     /// fails at 03:10. The next one covers only its own hour.
     fn narrow_retry(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
@@ -135,6 +149,7 @@ impl Step<'_> {
         let waits = |run: &Run| is_trigger && run.series() == Series::Timing && run.attempt.0 == 0;
         let others = self.state.active_runs(schedule).filter(|run| run.id != id && !run.window().is_empty());
         let mut others: Vec<_> = others.map(|run| (run.window(), waits(run).then_some(run.id))).collect();
+        others.extend(self.state.possibly_done_windows(schedule).into_iter().map(|window| (window, None)));
         others.sort_by_key(|(window, _)| window.end);
         loop {
             let held = others.iter().rev().find(|(window, _)| window.start < start).copied();
@@ -178,6 +193,16 @@ impl State {
             && !run.rare.beside
             && !run.rare.is_extra
             && !run.has_own_values()
+    }
+
+    /// The windows in doubt that no run may widen over (WINDOW-1).
+    fn possibly_done_windows(&self, id: ScheduleId) -> Vec<Window> {
+        let schedule = &self.slots[&id].schedule;
+        if schedule.definition.liveness.owes == Owes::Latest || self.is_before_11() {
+            return Vec::new();
+        }
+        let unknown = self.unknown_runs(id).map(Run::window);
+        unknown.chain(self.barred(schedule)).filter(|window| !window.is_empty()).collect()
     }
 
     pub(crate) fn may_widen(&self, id: RunId) -> bool {

@@ -7,15 +7,6 @@ use crate::data::schedule::Schedule;
 use crate::rules::State;
 
 impl State {
-    /// The windows whose doubts keep a repeat, a backfill or a resume from running them (DOUBT-3). The consent of a repair is not theirs.
-    pub fn barred(&self, schedule: &Schedule) -> Vec<Window> {
-        if self.is_before_11() {
-            return schedule.signs_of_other_runs().collect();
-        }
-        let all = schedule.coverage().into_iter();
-        all.flat_map(|it| it.open_doubts(Window::ALL).chain(it.agreed.keys().copied())).collect()
-    }
-
     /// The parts of a window that a repeat, a backfill or a resume may run.
     pub(crate) fn admitted(
         &self,

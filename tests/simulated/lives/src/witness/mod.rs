@@ -180,6 +180,8 @@ struct Attempt {
     is_lost: bool,
     /// Its schedule has let windows grow since it began (WINDOW-1). A row that has grown passes its window on when it is merged.
     may_be_covered: bool,
+    /// It began below feature level 11.
+    is_before_11: bool,
     /// A person has cancelled it. The links at its end decide if that excuses it.
     is_cancelled: bool,
 }
@@ -255,7 +257,9 @@ impl Witness {
         self.widened.extend(offer.may_be_widened().then_some(offer.run.id));
         let begun = self.next_event();
         let may_be_covered = self.declared(&offer.name).widens();
-        let attempt = Attempt { offer, begun, is_lost: false, may_be_covered, is_cancelled: false };
+        let is_before_11 = !self.has_one_state;
+        let attempt =
+            Attempt { offer, begun, is_lost: false, may_be_covered, is_before_11, is_cancelled: false };
         self.attempts.insert(attempt.offer.run.id, attempt);
     }
 
@@ -290,11 +294,15 @@ impl Witness {
             if !other.is_lost {
                 return breach("COVER-1: two runs work on one period", details);
             }
-            // WINDOW-1 lets a window grow over UNKNOWN time. A retry keeps that window, whatever its definition is by then.
+            // A retry keeps a window that has grown, whatever its definition is by then.
             let has_grown = offer.may_be_widened()
                 || self.widened.contains(&run.id)
                 || (other.may_be_covered && run.merged_count > 0);
-            if !is_asked_for(at) && !has_grown {
+            // WINDOW-1 lets it grow over UNKNOWN time under `Owes::Latest`, which an edit may have stated for a while.
+            let declared = self.declared(name);
+            let may_grow =
+                other.is_before_11 || declared.is_edited || declared.definition.liveness.owes == Owes::Latest;
+            if !(is_asked_for(at) || (has_grown && may_grow)) {
                 return breach("REPAIR-1: UNKNOWN work runs again", details);
             }
         }

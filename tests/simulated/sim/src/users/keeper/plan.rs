@@ -49,7 +49,9 @@ impl Plan {
     pub(super) fn after_loss(&self) -> AfterLoss {
         match self.on_unknown {
             UnknownOutcomePolicy::Retry | UnknownOutcomePolicy::Fail => AfterLoss::AnyRun,
-            _ if self.since_success || self.once_at.is_some() => AfterLoss::NextRun,
+            _ if (self.since_success && self.owes == pb::Owes::Latest) || self.once_at.is_some() => {
+                AfterLoss::NextRun
+            }
             _ => AfterLoss::Nothing,
         }
     }
