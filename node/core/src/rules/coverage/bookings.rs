@@ -77,7 +77,8 @@ impl Step<'_> {
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
         let widened =
             (run.attempt.0 > 0 && self.state.covers_since_success(run) && !self.state.is_before_11())
-                .then(|| Window::new(window.start, own.start));
+                .then(|| Window::new(window.start, own.start))
+                .filter(|it| !it.is_empty());
         match booking {
             Booking::Done { .. } if !window.is_empty() => {
                 // The trigger of a one-off has covered time beyond its instant.

@@ -7,7 +7,7 @@
 //!   their windows. A run of a chain also stops at time that its guard would not release. Under `Owes::Latest` it covers an
 //!   attempt that may have done its work, because its success would dismiss that time.
 //! - WINDOW-2: a success books the whole window as done. Any other ending books only the window that the run had before. A failure
-//!   also makes the excused time in the rest owed, because the next window may stop before it.
+//!   also books the skipped time in the rest as failed, because the next window may stop before it.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
 use crate::data::coverage::{PeriodKind, Window};
@@ -83,16 +83,15 @@ impl Step<'_> {
         }
     }
 
-    /// Makes the excused time owed over which a run that has failed had widened (WINDOW-2).
+    /// Books the time over which a run had widened as failed (WINDOW-2). A later success would dismiss it if it stayed skipped.
     pub(super) fn owe_widened(&mut self, id: ScheduleId, widened: Window) {
         let is_excused = |kind: PeriodKind| kind.is_excused() && is_left_to_the_next(kind);
         let (excused, now) = (self.state.stored_periods(id).parts(widened, is_excused), self.now);
-        if !excused.is_empty() {
-            self.owe_downstream(id, &excused);
-            self.state.change_coverage(id, |coverage| {
-                coverage.rebook(widened, now, |kind| is_excused(kind).then_some(PeriodKind::Missed));
-            });
-        }
+        self.owe_downstream(id, &excused);
+        self.state.change_coverage(id, |coverage| {
+            let is_untried = |kind| kind == PeriodKind::Missed || is_excused(kind);
+            coverage.rebook(widened, now, |kind| is_untried(kind).then_some(PeriodKind::Failed));
+        });
     }
 
     /// Takes time that turned out to be done out of the widened windows of runs that wait.
