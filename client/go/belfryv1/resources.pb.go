@@ -154,6 +154,9 @@ type Calendar struct {
 	// Dates such as `2027-02-20` that are working days for the schedules that exclude this calendar, whatever their workweek
 	// is. They override `days`, but neither `periods` nor other calendars. They count towards the limit of `days`.
 	WorkingDays []string `protobuf:"bytes,66,rep,name=working_days,json=workingDays,proto3" json:"working_days,omitempty"`
+	// The feed that each imported entry came from, so that its next import replaces only those. A key is a day, `working DAY` or
+	// `START/END`. A feed's name has at most 64 bytes. Keys of entries that the calendar lacks are dropped.
+	Sources map[string]string `protobuf:"bytes,67,rep,name=sources,proto3" json:"sources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Output only.
 	UpdateTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
 	// Only in the answer to a request with `explain`.
@@ -244,6 +247,13 @@ func (x *Calendar) GetCompleteUntil() string {
 func (x *Calendar) GetWorkingDays() []string {
 	if x != nil {
 		return x.WorkingDays
+	}
+	return nil
+}
+
+func (x *Calendar) GetSources() map[string]string {
+	if x != nil {
+		return x.Sources
 	}
 	return nil
 }
@@ -2080,7 +2090,7 @@ type Pool_Rate struct {
 
 func (x *Pool_Rate) Reset() {
 	*x = Pool_Rate{}
-	mi := &file_belfry_v1_resources_proto_msgTypes[26]
+	mi := &file_belfry_v1_resources_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2092,7 +2102,7 @@ func (x *Pool_Rate) String() string {
 func (*Pool_Rate) ProtoMessage() {}
 
 func (x *Pool_Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_resources_proto_msgTypes[26]
+	mi := &file_belfry_v1_resources_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2136,7 @@ var File_belfry_v1_resources_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\n" +
-	"\x19belfry/v1/resources.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x03\n" +
+	"\x19belfry/v1/resources.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x04\n" +
 	"\bCalendar\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12 \n" +
@@ -2135,13 +2145,17 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\x04days\x18\x05 \x03(\tR\x04days\x124\n" +
 	"\aperiods\x18\x06 \x03(\v2\x1a.belfry.v1.Calendar.PeriodR\aperiods\x12%\n" +
 	"\x0ecomplete_until\x18A \x01(\tR\rcompleteUntil\x12!\n" +
-	"\fworking_days\x18B \x03(\tR\vworkingDays\x12E\n" +
+	"\fworking_days\x18B \x03(\tR\vworkingDays\x12B\n" +
+	"\asources\x18C \x03(\v2 .belfry.v1.Calendar.SourcesEntryB\x06\u0083\x1c\x028\vR\asources\x12E\n" +
 	"\vupdate_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\b\u0083\x1c\x04\x10\x01\x18\x01R\n" +
 	"updateTime\x12D\n" +
 	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\x1a@\n" +
 	"\x06Period\x12\x1c\n" +
 	"\x05start\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x05start\x12\x18\n" +
-	"\x03end\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x03end\"\x91\x03\n" +
+	"\x03end\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x03end\x1a:\n" +
+	"\fSourcesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x03\n" +
 	"\x04Pool\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12 \n" +
@@ -2361,7 +2375,7 @@ func file_belfry_v1_resources_proto_rawDescGZIP() []byte {
 }
 
 var file_belfry_v1_resources_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_belfry_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_belfry_v1_resources_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_belfry_v1_resources_proto_goTypes = []any{
 	(Backfill_State)(0),            // 0: belfry.v1.Backfill.State
 	(Backfill_Mode)(0),             // 1: belfry.v1.Backfill.Mode
@@ -2391,84 +2405,86 @@ var file_belfry_v1_resources_proto_goTypes = []any{
 	(*ListBackfillsResponse)(nil),  // 25: belfry.v1.ListBackfillsResponse
 	(*ControlBackfillRequest)(nil), // 26: belfry.v1.ControlBackfillRequest
 	(*Calendar_Period)(nil),        // 27: belfry.v1.Calendar.Period
-	(*Pool_Rate)(nil),              // 28: belfry.v1.Pool.Rate
-	(*timestamppb.Timestamp)(nil),  // 29: google.protobuf.Timestamp
-	(*Consequences)(nil),           // 30: belfry.v1.Consequences
-	(*Verdict)(nil),                // 31: belfry.v1.Verdict
-	(*durationpb.Duration)(nil),    // 32: google.protobuf.Duration
-	(*Period)(nil),                 // 33: belfry.v1.Period
-	(*emptypb.Empty)(nil),          // 34: google.protobuf.Empty
+	nil,                            // 28: belfry.v1.Calendar.SourcesEntry
+	(*Pool_Rate)(nil),              // 29: belfry.v1.Pool.Rate
+	(*timestamppb.Timestamp)(nil),  // 30: google.protobuf.Timestamp
+	(*Consequences)(nil),           // 31: belfry.v1.Consequences
+	(*Verdict)(nil),                // 32: belfry.v1.Verdict
+	(*durationpb.Duration)(nil),    // 33: google.protobuf.Duration
+	(*Period)(nil),                 // 34: belfry.v1.Period
+	(*emptypb.Empty)(nil),          // 35: google.protobuf.Empty
 }
 var file_belfry_v1_resources_proto_depIdxs = []int32{
 	27, // 0: belfry.v1.Calendar.periods:type_name -> belfry.v1.Calendar.Period
-	29, // 1: belfry.v1.Calendar.update_time:type_name -> google.protobuf.Timestamp
-	30, // 2: belfry.v1.Calendar.consequences:type_name -> belfry.v1.Consequences
-	28, // 3: belfry.v1.Pool.rate:type_name -> belfry.v1.Pool.Rate
-	31, // 4: belfry.v1.Pool.pause:type_name -> belfry.v1.Verdict
-	29, // 5: belfry.v1.Pool.update_time:type_name -> google.protobuf.Timestamp
-	32, // 6: belfry.v1.Namespace.spread:type_name -> google.protobuf.Duration
-	29, // 7: belfry.v1.Namespace.update_time:type_name -> google.protobuf.Timestamp
-	29, // 8: belfry.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	29, // 9: belfry.v1.Backfill.end_time:type_name -> google.protobuf.Timestamp
-	1,  // 10: belfry.v1.Backfill.mode:type_name -> belfry.v1.Backfill.Mode
-	0,  // 11: belfry.v1.Backfill.state:type_name -> belfry.v1.Backfill.State
-	29, // 12: belfry.v1.Backfill.create_time:type_name -> google.protobuf.Timestamp
-	29, // 13: belfry.v1.Backfill.cursor_time:type_name -> google.protobuf.Timestamp
-	29, // 14: belfry.v1.Backfill.change_time:type_name -> google.protobuf.Timestamp
-	33, // 15: belfry.v1.Backfill.left_out:type_name -> belfry.v1.Period
-	30, // 16: belfry.v1.Backfill.consequences:type_name -> belfry.v1.Consequences
-	2,  // 17: belfry.v1.PutCalendarRequest.calendar:type_name -> belfry.v1.Calendar
-	2,  // 18: belfry.v1.ListCalendarsResponse.calendars:type_name -> belfry.v1.Calendar
-	3,  // 19: belfry.v1.PutPoolRequest.pool:type_name -> belfry.v1.Pool
-	3,  // 20: belfry.v1.ListPoolsResponse.pools:type_name -> belfry.v1.Pool
-	4,  // 21: belfry.v1.PutNamespaceRequest.namespace:type_name -> belfry.v1.Namespace
-	4,  // 22: belfry.v1.ListNamespacesResponse.namespaces:type_name -> belfry.v1.Namespace
-	5,  // 23: belfry.v1.CreateBackfillRequest.backfill:type_name -> belfry.v1.Backfill
-	5,  // 24: belfry.v1.ListBackfillsResponse.backfills:type_name -> belfry.v1.Backfill
-	32, // 25: belfry.v1.Pool.Rate.per:type_name -> google.protobuf.Duration
-	6,  // 26: belfry.v1.CalendarService.PutCalendar:input_type -> belfry.v1.PutCalendarRequest
-	7,  // 27: belfry.v1.CalendarService.GetCalendar:input_type -> belfry.v1.GetCalendarRequest
-	8,  // 28: belfry.v1.CalendarService.ListCalendars:input_type -> belfry.v1.ListCalendarsRequest
-	10, // 29: belfry.v1.CalendarService.DeleteCalendar:input_type -> belfry.v1.DeleteCalendarRequest
-	11, // 30: belfry.v1.PoolService.PutPool:input_type -> belfry.v1.PutPoolRequest
-	12, // 31: belfry.v1.PoolService.ResumePool:input_type -> belfry.v1.ResumePoolRequest
-	13, // 32: belfry.v1.PoolService.GetPool:input_type -> belfry.v1.GetPoolRequest
-	14, // 33: belfry.v1.PoolService.ListPools:input_type -> belfry.v1.ListPoolsRequest
-	16, // 34: belfry.v1.PoolService.DeletePool:input_type -> belfry.v1.DeletePoolRequest
-	17, // 35: belfry.v1.NamespaceService.PutNamespace:input_type -> belfry.v1.PutNamespaceRequest
-	18, // 36: belfry.v1.NamespaceService.GetNamespace:input_type -> belfry.v1.GetNamespaceRequest
-	19, // 37: belfry.v1.NamespaceService.ListNamespaces:input_type -> belfry.v1.ListNamespacesRequest
-	21, // 38: belfry.v1.NamespaceService.DeleteNamespace:input_type -> belfry.v1.DeleteNamespaceRequest
-	22, // 39: belfry.v1.BackfillService.CreateBackfill:input_type -> belfry.v1.CreateBackfillRequest
-	23, // 40: belfry.v1.BackfillService.GetBackfill:input_type -> belfry.v1.GetBackfillRequest
-	24, // 41: belfry.v1.BackfillService.ListBackfills:input_type -> belfry.v1.ListBackfillsRequest
-	26, // 42: belfry.v1.BackfillService.PauseBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	26, // 43: belfry.v1.BackfillService.ResumeBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	26, // 44: belfry.v1.BackfillService.CancelBackfill:input_type -> belfry.v1.ControlBackfillRequest
-	2,  // 45: belfry.v1.CalendarService.PutCalendar:output_type -> belfry.v1.Calendar
-	2,  // 46: belfry.v1.CalendarService.GetCalendar:output_type -> belfry.v1.Calendar
-	9,  // 47: belfry.v1.CalendarService.ListCalendars:output_type -> belfry.v1.ListCalendarsResponse
-	34, // 48: belfry.v1.CalendarService.DeleteCalendar:output_type -> google.protobuf.Empty
-	3,  // 49: belfry.v1.PoolService.PutPool:output_type -> belfry.v1.Pool
-	3,  // 50: belfry.v1.PoolService.ResumePool:output_type -> belfry.v1.Pool
-	3,  // 51: belfry.v1.PoolService.GetPool:output_type -> belfry.v1.Pool
-	15, // 52: belfry.v1.PoolService.ListPools:output_type -> belfry.v1.ListPoolsResponse
-	34, // 53: belfry.v1.PoolService.DeletePool:output_type -> google.protobuf.Empty
-	4,  // 54: belfry.v1.NamespaceService.PutNamespace:output_type -> belfry.v1.Namespace
-	4,  // 55: belfry.v1.NamespaceService.GetNamespace:output_type -> belfry.v1.Namespace
-	20, // 56: belfry.v1.NamespaceService.ListNamespaces:output_type -> belfry.v1.ListNamespacesResponse
-	34, // 57: belfry.v1.NamespaceService.DeleteNamespace:output_type -> google.protobuf.Empty
-	5,  // 58: belfry.v1.BackfillService.CreateBackfill:output_type -> belfry.v1.Backfill
-	5,  // 59: belfry.v1.BackfillService.GetBackfill:output_type -> belfry.v1.Backfill
-	25, // 60: belfry.v1.BackfillService.ListBackfills:output_type -> belfry.v1.ListBackfillsResponse
-	5,  // 61: belfry.v1.BackfillService.PauseBackfill:output_type -> belfry.v1.Backfill
-	5,  // 62: belfry.v1.BackfillService.ResumeBackfill:output_type -> belfry.v1.Backfill
-	5,  // 63: belfry.v1.BackfillService.CancelBackfill:output_type -> belfry.v1.Backfill
-	45, // [45:64] is the sub-list for method output_type
-	26, // [26:45] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	28, // 1: belfry.v1.Calendar.sources:type_name -> belfry.v1.Calendar.SourcesEntry
+	30, // 2: belfry.v1.Calendar.update_time:type_name -> google.protobuf.Timestamp
+	31, // 3: belfry.v1.Calendar.consequences:type_name -> belfry.v1.Consequences
+	29, // 4: belfry.v1.Pool.rate:type_name -> belfry.v1.Pool.Rate
+	32, // 5: belfry.v1.Pool.pause:type_name -> belfry.v1.Verdict
+	30, // 6: belfry.v1.Pool.update_time:type_name -> google.protobuf.Timestamp
+	33, // 7: belfry.v1.Namespace.spread:type_name -> google.protobuf.Duration
+	30, // 8: belfry.v1.Namespace.update_time:type_name -> google.protobuf.Timestamp
+	30, // 9: belfry.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	30, // 10: belfry.v1.Backfill.end_time:type_name -> google.protobuf.Timestamp
+	1,  // 11: belfry.v1.Backfill.mode:type_name -> belfry.v1.Backfill.Mode
+	0,  // 12: belfry.v1.Backfill.state:type_name -> belfry.v1.Backfill.State
+	30, // 13: belfry.v1.Backfill.create_time:type_name -> google.protobuf.Timestamp
+	30, // 14: belfry.v1.Backfill.cursor_time:type_name -> google.protobuf.Timestamp
+	30, // 15: belfry.v1.Backfill.change_time:type_name -> google.protobuf.Timestamp
+	34, // 16: belfry.v1.Backfill.left_out:type_name -> belfry.v1.Period
+	31, // 17: belfry.v1.Backfill.consequences:type_name -> belfry.v1.Consequences
+	2,  // 18: belfry.v1.PutCalendarRequest.calendar:type_name -> belfry.v1.Calendar
+	2,  // 19: belfry.v1.ListCalendarsResponse.calendars:type_name -> belfry.v1.Calendar
+	3,  // 20: belfry.v1.PutPoolRequest.pool:type_name -> belfry.v1.Pool
+	3,  // 21: belfry.v1.ListPoolsResponse.pools:type_name -> belfry.v1.Pool
+	4,  // 22: belfry.v1.PutNamespaceRequest.namespace:type_name -> belfry.v1.Namespace
+	4,  // 23: belfry.v1.ListNamespacesResponse.namespaces:type_name -> belfry.v1.Namespace
+	5,  // 24: belfry.v1.CreateBackfillRequest.backfill:type_name -> belfry.v1.Backfill
+	5,  // 25: belfry.v1.ListBackfillsResponse.backfills:type_name -> belfry.v1.Backfill
+	33, // 26: belfry.v1.Pool.Rate.per:type_name -> google.protobuf.Duration
+	6,  // 27: belfry.v1.CalendarService.PutCalendar:input_type -> belfry.v1.PutCalendarRequest
+	7,  // 28: belfry.v1.CalendarService.GetCalendar:input_type -> belfry.v1.GetCalendarRequest
+	8,  // 29: belfry.v1.CalendarService.ListCalendars:input_type -> belfry.v1.ListCalendarsRequest
+	10, // 30: belfry.v1.CalendarService.DeleteCalendar:input_type -> belfry.v1.DeleteCalendarRequest
+	11, // 31: belfry.v1.PoolService.PutPool:input_type -> belfry.v1.PutPoolRequest
+	12, // 32: belfry.v1.PoolService.ResumePool:input_type -> belfry.v1.ResumePoolRequest
+	13, // 33: belfry.v1.PoolService.GetPool:input_type -> belfry.v1.GetPoolRequest
+	14, // 34: belfry.v1.PoolService.ListPools:input_type -> belfry.v1.ListPoolsRequest
+	16, // 35: belfry.v1.PoolService.DeletePool:input_type -> belfry.v1.DeletePoolRequest
+	17, // 36: belfry.v1.NamespaceService.PutNamespace:input_type -> belfry.v1.PutNamespaceRequest
+	18, // 37: belfry.v1.NamespaceService.GetNamespace:input_type -> belfry.v1.GetNamespaceRequest
+	19, // 38: belfry.v1.NamespaceService.ListNamespaces:input_type -> belfry.v1.ListNamespacesRequest
+	21, // 39: belfry.v1.NamespaceService.DeleteNamespace:input_type -> belfry.v1.DeleteNamespaceRequest
+	22, // 40: belfry.v1.BackfillService.CreateBackfill:input_type -> belfry.v1.CreateBackfillRequest
+	23, // 41: belfry.v1.BackfillService.GetBackfill:input_type -> belfry.v1.GetBackfillRequest
+	24, // 42: belfry.v1.BackfillService.ListBackfills:input_type -> belfry.v1.ListBackfillsRequest
+	26, // 43: belfry.v1.BackfillService.PauseBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	26, // 44: belfry.v1.BackfillService.ResumeBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	26, // 45: belfry.v1.BackfillService.CancelBackfill:input_type -> belfry.v1.ControlBackfillRequest
+	2,  // 46: belfry.v1.CalendarService.PutCalendar:output_type -> belfry.v1.Calendar
+	2,  // 47: belfry.v1.CalendarService.GetCalendar:output_type -> belfry.v1.Calendar
+	9,  // 48: belfry.v1.CalendarService.ListCalendars:output_type -> belfry.v1.ListCalendarsResponse
+	35, // 49: belfry.v1.CalendarService.DeleteCalendar:output_type -> google.protobuf.Empty
+	3,  // 50: belfry.v1.PoolService.PutPool:output_type -> belfry.v1.Pool
+	3,  // 51: belfry.v1.PoolService.ResumePool:output_type -> belfry.v1.Pool
+	3,  // 52: belfry.v1.PoolService.GetPool:output_type -> belfry.v1.Pool
+	15, // 53: belfry.v1.PoolService.ListPools:output_type -> belfry.v1.ListPoolsResponse
+	35, // 54: belfry.v1.PoolService.DeletePool:output_type -> google.protobuf.Empty
+	4,  // 55: belfry.v1.NamespaceService.PutNamespace:output_type -> belfry.v1.Namespace
+	4,  // 56: belfry.v1.NamespaceService.GetNamespace:output_type -> belfry.v1.Namespace
+	20, // 57: belfry.v1.NamespaceService.ListNamespaces:output_type -> belfry.v1.ListNamespacesResponse
+	35, // 58: belfry.v1.NamespaceService.DeleteNamespace:output_type -> google.protobuf.Empty
+	5,  // 59: belfry.v1.BackfillService.CreateBackfill:output_type -> belfry.v1.Backfill
+	5,  // 60: belfry.v1.BackfillService.GetBackfill:output_type -> belfry.v1.Backfill
+	25, // 61: belfry.v1.BackfillService.ListBackfills:output_type -> belfry.v1.ListBackfillsResponse
+	5,  // 62: belfry.v1.BackfillService.PauseBackfill:output_type -> belfry.v1.Backfill
+	5,  // 63: belfry.v1.BackfillService.ResumeBackfill:output_type -> belfry.v1.Backfill
+	5,  // 64: belfry.v1.BackfillService.CancelBackfill:output_type -> belfry.v1.Backfill
+	46, // [46:65] is the sub-list for method output_type
+	27, // [27:46] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_resources_proto_init() }
@@ -2486,7 +2502,7 @@ func file_belfry_v1_resources_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_resources_proto_rawDesc), len(file_belfry_v1_resources_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -142,10 +142,12 @@ def test_an_import_takes_events_by_name_and_notes_the_end_of_the_file(node: Node
     assert imported("holidays.ics", national)["days"] == ["2027-05-31", "2027-12-27"]
     assert imported("holidays.ics", f"{national} --also village")["days"] == ["2027-05-31", "2027-07-14", "2027-12-27"]
     company = imported("company.ics", "--only move")
-    assert (company["days"], len(company["periods"]), company["complete_until"]) == ([], 1, "2027-06-01")
+    assert (len(company["days"]), len(company["periods"]), company["complete_until"]) == (3, 1, "2027-12-31")
+    again = imported("holidays.ics", national)
+    assert (again["days"], again["periods"]) == (["2027-05-31", "2027-12-27"], company["periods"])
 
 
-def test_a_merge_adds_days_and_working_days_beside_an_unreadable_event(node: Node, tmp_path: Path) -> None:
+def test_an_import_adds_days_and_working_days_beside_an_unreadable_event(node: Node, tmp_path: Path) -> None:
     events = [
         "SUMMARY:Rest\nDESCRIPTION:Work on the 9th\nDTSTART:20271001",
         "SUMMARY:Work\nDTSTART:20271009T090000\nDTEND:20271009T180000",
@@ -155,12 +157,15 @@ def test_a_merge_adds_days_and_working_days_beside_an_unreadable_event(node: Nod
     file = tmp_path / "feed.ics"
     file.write_text(f"BEGIN:VCALENDAR\n{text}END:VCALENDAR\n")
     node.json("calendar", "set", "days/merged", "--day", "2026-12-31")
-    words = ["calendar", "import", "days/merged", str(file), "--from", "2027-01-01", "--merge", "--working", "work"]
+    words = ["calendar", "import", "days/merged", str(file), "--from", "2027-01-01", "--working", "work"]
     refused = subprocess.run(
         [binary(), "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=False
     )
     assert refused.returncode == 2
     assert "event `Party`: unknown time zone" in refused.stderr
+    typo = [binary(), "--endpoint", node.endpoint, *words, "--except", "party", "--except", "Motehr"]
+    assert "no event has `Motehr`" in subprocess.run(typo, capture_output=True, text=True, check=False).stderr
+    assert node.json("calendar", "get", "days/merged")["days"] == ["2026-12-31"]
     stored = node.json(*words, "--except", "party")
     assert stored["days"] == ["2026-12-31", "2027-10-01"]
     assert (stored["working_days"], stored["periods"]) == (["2027-10-09"], [])

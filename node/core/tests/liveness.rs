@@ -43,6 +43,7 @@ impl World {
             let calendar = Calendar {
                 complete_until: String::new(),
                 working_days: vec![],
+                sources: Default::default(),
                 key,
                 time_zone: None,
                 days: Vec::new(),

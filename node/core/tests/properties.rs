@@ -517,6 +517,7 @@ fn declared(kind: u8, number: u32) -> Declared {
     match kind {
         0 => Declared::Calendar(Calendar {
             complete_until: String::new(),
+            sources: Arc::new((0..number % 2).map(|day| (format!("working {day}"), "feed".into())).collect()),
             working_days: (0..number % 2).map(|day| day.to_string()).collect(),
             key: ScheduleKey::new("default", "c"),
             time_zone: None,

@@ -53,7 +53,7 @@ const SHAPES: [(&str, &str); 35] = [
     ("Retry", "max_attempts initial_backoff max_backoff non_retryable_codes?"),
     (
         "Calendar",
-        "name etag- description? time_zone days working_days? periods complete_until? update_time next-",
+        "name etag- description? time_zone days working_days? periods complete_until? sources? update_time next-",
     ),
     (
         "Channel",

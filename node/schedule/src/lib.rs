@@ -19,6 +19,7 @@
 //! - NORMAL-3: all violations are noted, not the first one alone, each with its field and a way out.
 
 pub mod after;
+pub mod calendar_entries;
 mod compile;
 pub mod container;
 pub mod defaults;

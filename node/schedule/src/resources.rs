@@ -6,6 +6,7 @@ use std::time::Duration;
 use belfry_proto::v1 as pb;
 use belfry_timing::Calendar;
 
+use crate::calendar_entries::SOURCE_BYTES_MAX;
 use crate::compile::{CalendarProblem, calendar};
 use crate::selector::Selector;
 use crate::time::check_duration;
@@ -51,6 +52,8 @@ pub fn read_calendar(
             format_args!("`{:.32}` is not a date from 1970 to 2100: write 2027-12-31", given.complete_until);
         found.add(format_args!("{field}.complete_until"), why);
     }
+    let longest = given.sources.values().map(String::len).max().unwrap_or_default();
+    found.limit(format_args!("{field}.sources"), longest, SOURCE_BYTES_MAX, "bytes in the name of a feed");
     match calendar(given) {
         Ok(valid) => return Some(valid),
         Err(CalendarProblem::Zone(error)) => found.add(format_args!("{field}.time_zone"), error),

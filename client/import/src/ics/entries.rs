@@ -1,7 +1,9 @@
 //! Puts the events that an import takes into a calendar, within the calendar's limits.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
+use belfry_schedule::calendar_entries::{self, SOURCE_BYTES_MAX, dated};
 use belfry_sdk::pb;
 use belfry_timing::CALENDAR_PERIODS_MAX;
 use jiff::ToSpan;
@@ -15,14 +17,12 @@ const PAST_DAYS_KEPT: i32 = 31;
 /// Days that a file may lack without any doubt, because people add a few by hand.
 const OWN_DAYS_MAX: usize = 2;
 
-/// Days around a file's first and last date in which a holiday may have been moved or cancelled.
-const MOVED_DAYS_MAX: i32 = 31;
-
-/// Days that one warning names.
-const LACKING_SHOWN: usize = 20;
-
 /// The content of an import.
 pub struct Entries<'a> {
+    /// The [name](source) of its feed.
+    pub source: String,
+    /// The days that the file knows about.
+    pub range: RangeInclusive<Date>,
     /// The events that become days and periods.
     pub covered: Vec<&'a Event>,
     /// The events whose dates become working days.
@@ -38,25 +38,26 @@ pub struct Entries<'a> {
 }
 
 impl Entries<'_> {
-    /// Replaces the entries of a calendar, and returns warnings.
-    pub fn replace(&self, calendar: &mut pb::Calendar) -> Result<Vec<String>, String> {
-        calendar.days.clear();
-        calendar.working_days.clear();
-        calendar.periods.clear();
-        calendar.complete_until.clear();
-        self.merge(calendar)
-    }
-
-    /// Adds to the entries of a calendar, and returns warnings. A second call changes nothing.
-    pub fn merge(&self, calendar: &mut pb::Calendar) -> Result<Vec<String>, String> {
+    /// Replaces the entries that this feed has brought for the time of the file, and returns warnings. A second call changes nothing.
+    ///
+    /// Entries outside that time stay: next year's file must not remove this year's Christmas.
+    pub fn import(&self, calendar: &mut pb::Calendar) -> Result<Vec<String>, String> {
         let mut warnings = Vec::new();
-        warnings.extend(self.lacking_days(calendar));
+        let is_in_file = |name: &str| date_of(dated(name)).is_some_and(|day| self.range.contains(&day));
+        let former = calendar.sources.iter().filter(|(name, feed)| **feed == self.source && is_in_file(name));
+        let former = former.map(|(name, _)| name.clone()).collect();
+        calendar_entries::remove(calendar, &former);
+        let mut by_hand = calendar_entries::names(calendar);
+        by_hand.retain(|name| !calendar.sources.contains_key(name));
         self.add_days(calendar, &mut warnings);
         let full_after = self.add_periods(calendar, &mut warnings)?;
+        let own = self.names().filter(|name| !by_hand.contains(name));
+        calendar.sources.extend(own.map(|name| (name, self.source.clone())));
+        calendar_entries::forget_removed(calendar);
         let end = self.until.unwrap_or_else(|| self.end_after(calendar, &mut warnings));
         let end = full_after.map_or(end, |day| day.min(end));
         if end < self.today {
-            warnings.push(format!("the calendar ended on {end}: add a newer file with --merge"));
+            warnings.push(format!("the calendar ended on {end}: import a newer file"));
         }
         calendar.complete_until = end.to_string();
         Ok(warnings)
@@ -66,35 +67,12 @@ impl Entries<'_> {
         self.covered.iter().flat_map(|event| &event.days).copied().collect()
     }
 
-    /// A warning of the coming days off that the file lacks within its range. The publisher may have withdrawn them.
-    fn lacking_days(&self, calendar: &pb::Calendar) -> Option<String> {
-        let known: BTreeSet<Date> =
-            self.covered.iter().chain(&self.working).flat_map(|event| &event.dates).copied().collect();
-        let (first, last) = (*known.first()?, *known.last()?);
-        let first = first.saturating_sub(MOVED_DAYS_MAX.days()).max(first.first_of_year());
-        let last = last.saturating_add(MOVED_DAYS_MAX.days()).min(last.last_of_year());
-        let (first, last) = (first.max(self.from.unwrap_or(first)), last.min(self.until.unwrap_or(last)));
-        if self.lacks_most_days(calendar, first, last) {
-            return None;
-        }
-        let stored = calendar.days.iter().map(String::as_str).filter_map(date_of);
-        let lacking: BTreeSet<Date> = stored
-            .filter(|day| (first.max(self.today)..=last).contains(day) && !known.contains(day))
-            .collect();
-        if lacking.is_empty() {
-            return None;
-        }
-        let shown = lacking.iter().take(LACKING_SHOWN).map(Date::to_string).collect::<Vec<_>>();
-        let more = match lacking.len() - shown.len() {
-            0 => String::new(),
-            count => format!(" and {count} more"),
-        };
-        let name = calendar.name.trim_start_matches("namespaces/").replacen("/calendars/", "/", 1);
-        Some(format!(
-            "the calendar keeps days off that the file lacks ({}{more}): remove each one that was moved or cancelled, as in `belfry calendar set {name} --day {}-`",
-            shown.join(", "),
-            shown[0]
-        ))
+    /// The names of its entries.
+    fn names(&self) -> impl Iterator<Item = String> {
+        let working = self.working.iter().flat_map(|event| &event.dates).map(calendar_entries::working_day);
+        let periods = self.covered.iter().flat_map(|event| &event.periods);
+        let periods = periods.map(|(start, end)| calendar_entries::period(start, end));
+        self.days().into_iter().map(|day| day.to_string()).chain(working).chain(periods)
     }
 
     fn add_days(&self, calendar: &mut pb::Calendar, warnings: &mut Vec<String>) {
@@ -179,7 +157,7 @@ impl Entries<'_> {
         let first = self.covered.iter().chain(&self.working).filter_map(|event| event.dates.first()).min();
         if first.is_some_and(|first| first.year() > next_year) {
             warnings.push(format!(
-                "the file leaves out {next_year}, so the calendar stays complete only until {stored}: merge that year first, or give --until"
+                "the file leaves out {next_year}, so the calendar stays complete only until {stored}: import that year first, or give --until"
             ));
             return stored;
         }
@@ -187,7 +165,7 @@ impl Entries<'_> {
             && first.is_some_and(|first| self.lacks_most_days(calendar, *first, stored))
         {
             warnings.push(format!(
-                "the file lacks most days of the calendar, so the calendar stays complete only until {stored}: merge a file that continues those days, or give --until"
+                "the file lacks most days of the calendar, so the calendar stays complete only until {stored}: import a file that continues those days, or give --until"
             ));
             return stored;
         }
@@ -203,6 +181,11 @@ impl Entries<'_> {
     }
 }
 
+/// The name of a feed as a calendar stores it.
+pub fn source(name: &str) -> String {
+    name[..name.floor_char_boundary(SOURCE_BYTES_MAX)].to_owned()
+}
+
 /// The date with which a text begins. A period of each week or day has none.
 fn date_of(text: &str) -> Option<Date> {
     text.get(..10)?.parse().ok()
@@ -216,7 +199,7 @@ mod tests {
 
     const TODAY: Date = date(2026, 12, 1);
 
-    /// Merges a file of one event, and checks that a second merge changes nothing.
+    /// Imports a file of one event, whose name is that of the feed. Checks that a second import changes nothing.
     fn merge(calendar: &mut pb::Calendar, event: &str, today: Date) -> Result<String, String> {
         let file =
             format!("BEGIN:VCALENDAR BEGIN:VEVENT {event} END:VEVENT END:VCALENDAR ").replace(' ', "\n");
@@ -224,10 +207,12 @@ mod tests {
         let events = crate::ics::read(file.into(), range)?;
         let (working, covered): (Vec<_>, Vec<_>) = events.iter().partition(|event| event.name == "Work");
         let ending = Ending::of(&covered, &working, today, range.1);
-        let entries = Entries { covered, working, ending, from: None, until: None, today };
-        let warnings = entries.merge(calendar)?;
+        let dates: BTreeSet<Date> = events.iter().flat_map(|event| &event.dates).copied().collect();
+        let (source, range) = (events[0].name.clone(), *dates.first().unwrap()..=*dates.last().unwrap());
+        let entries = Entries { source, range, covered, working, ending, from: None, until: None, today };
+        let warnings = entries.import(calendar)?;
         let once = calendar.clone();
-        entries.merge(calendar)?;
+        entries.import(calendar)?;
         assert_eq!(*calendar, once);
         Ok(warnings.join("\n"))
     }
@@ -238,7 +223,7 @@ mod tests {
         for (event, until, warning) in [
             ("DTSTART:20261231", "2026-12-31", ""),
             ("DTSTART:20271231", "2027-12-31", ""),
-            ("DTSTART:20261224", "2027-12-31", "lacks (2026-12-31)"),
+            ("DTSTART:20261224", "2027-12-31", ""),
             ("DTSTART:20290101", "2027-12-31", "leaves out 2028"),
             ("SUMMARY:Work DTSTART:20271009 DTEND:20271011", "2027-12-31", "stays a day off"),
         ] {
@@ -255,7 +240,7 @@ mod tests {
         let mut calendar = pb::Calendar::default();
         let christmas = "DTSTART:20261223 DTEND:20261228";
         merge(&mut calendar, christmas, TODAY).unwrap();
-        let said = merge(&mut calendar, "DTSTART:20200601 RRULE:FREQ=YEARLY", TODAY).unwrap();
+        let said = merge(&mut calendar, "SUMMARY:Other DTSTART:20200601 RRULE:FREQ=YEARLY", TODAY).unwrap();
         assert!(said.contains("lacks most days"), "{said}");
         assert_eq!(calendar.complete_until, "2026-12-27");
         let said = merge(&mut calendar, &format!("{christmas} RDATE:20271223"), TODAY).unwrap();
@@ -264,28 +249,29 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_names_the_coming_days_that_the_file_has_moved_or_cancelled() {
-        let stored = ["2026-11-26", "2026-12-25", "2027-05-03", "2027-12-25", "2027-12-26", "*-10-03"];
-        for (dates, lacking) in [
-            ("20261101,20261225,20270503,20271225,20271226", None),
-            ("20261225,20270507,20271225,20271226", Some("2027-05-03")),
-            ("20270101,20270503,20271225", Some("2027-12-26")),
-            ("20280101,20281225", None),
+    fn an_import_replaces_only_the_dates_of_its_feed_within_its_time() {
+        let mut calendar =
+            pb::Calendar { days: vec!["2027-05-03".into(), "2027-08-02".into()], ..Default::default() };
+        for (feed, dates) in [
+            ("Bank", "20261225"),
+            ("Bank", "20270101,20270503,20270531,20271227"),
+            ("Town", "20270714"),
+            ("Bank", "20270101,20270604,20271227"),
         ] {
-            let name = "namespaces/shop/calendars/holidays".to_owned();
-            let mut calendar =
-                pb::Calendar { name, days: stored.map(String::from).into(), ..Default::default() };
-            let event = format!("DTSTART;VALUE=DATE:{dates:.8} RDATE;VALUE=DATE:{dates}");
-            let said = merge(&mut calendar, &event, TODAY).unwrap();
-            assert_eq!(said.contains("keeps days off"), lacking.is_some(), "{dates}: {said}");
-            if let Some(day) = lacking {
-                assert!(said.contains(&format!("({day})")), "{said}");
-                assert!(
-                    said.contains(&format!("`belfry calendar set shop/holidays --day {day}-`")),
-                    "{said}"
-                );
-            }
+            let event = format!("SUMMARY:{feed} DTSTART;VALUE=DATE:{dates:.8} RDATE;VALUE=DATE:{dates}");
+            merge(&mut calendar, &event, TODAY).unwrap();
         }
+        let kept = [
+            "2026-12-25",
+            "2027-01-01",
+            "2027-05-03",
+            "2027-06-04",
+            "2027-07-14",
+            "2027-08-02",
+            "2027-12-27",
+        ];
+        assert_eq!(calendar.days, kept);
+        assert_eq!(Vec::from_iter(calendar.sources.values()), ["Bank", "Bank", "Bank", "Town", "Bank"]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::ending::{Ending, Lapse};
-pub use self::entries::Entries;
+pub use self::entries::{Entries, source};
 use self::zone::{Zone, Zones};
 
 /// Limit on the occurrences of one rule: every day for more than a century.
@@ -41,6 +41,8 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// An event, with its occurrences between two days.
 #[derive(Debug, Default)]
 pub struct Event {
+    /// The name that its calendar has in the file, or nothing.
+    pub feed: String,
     /// Its SUMMARY.
     pub name: String,
     /// Its DESCRIPTION.
@@ -87,10 +89,10 @@ pub fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Event>, S
             Entry::Eof => return Ok(events),
             _text_around_it => continue,
         };
-        let zone_name = calendar
-            .components
-            .first()
-            .map(|head| text_of(head, &Property::Other("X-WR-TIMEZONE".to_owned())));
+        let of_head =
+            |name: &str| Some(text_of(calendar.components.first()?, &Property::Other(name.to_owned())));
+        let (zone_name, feed) =
+            (of_head("X-WR-TIMEZONE"), source(&of_head("X-WR-CALNAME").unwrap_or_default()));
         let zones = Zones::of(&calendar, &budget);
         let zone = zone_name.as_deref().and_then(|name| zones.get(name).ok());
         let unknown_zone = zone_name.filter(|name| zone.is_none() && !name.is_empty());
@@ -99,7 +101,10 @@ pub fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Event>, S
             for event in series.iter().chain(&replacements).filter(|event| !is_cancelled(event)) {
                 let replaced = if is_replacement(event) { &[] } else { &replacements[..] };
                 let unread = |why: String| Event { fault: Some(in_event(event, &why)), ..titled(event) };
-                events.push(reader.event(event, replaced).unwrap_or_else(unread));
+                events.push(Event {
+                    feed: feed.clone(),
+                    ..reader.event(event, replaced).unwrap_or_else(unread)
+                });
                 budget.spend(1 + replaced.len())?;
             }
         }

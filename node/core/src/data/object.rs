@@ -4,6 +4,7 @@
 //! An object is a small document that is written whole. It has a handle, so that it is stored in blocks like
 //! other records.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,6 +165,8 @@ pub struct Calendar {
     pub working_days: Vec<String>,
     /// Half-open periods of civil or UTC times.
     pub periods: Vec<(String, String)>,
+    /// The feed of each imported entry. Feature level 11.
+    pub sources: Arc<BTreeMap<String, String>>,
     /// The last day for which it is complete, or nothing.
     pub complete_until: String,
     /// For people.
@@ -179,6 +182,7 @@ impl Calendar {
             time_zone: None,
             days: Vec::new(),
             working_days: Vec::new(),
+            sources: Arc::default(),
             periods: Vec::new(),
             complete_until: String::new(),
             description: String::new(),
@@ -278,10 +282,11 @@ impl ObjectKind {
             texts.into_iter().map(|text| TEXT_BYTES + text.as_ref().len()).sum()
         }
         let texts = match self {
-            ObjectKind::Calendar(Calendar { days, working_days, periods, description, .. }) => {
+            ObjectKind::Calendar(Calendar { days, working_days, periods, sources, description, .. }) => {
                 description.len()
                     + of(days)
                     + of(working_days)
+                    + of(sources.keys().chain(sources.values()))
                     + of(periods.iter().flat_map(|(start, end)| [start, end]))
             }
             ObjectKind::Pool(pool) => pool.description.len(),

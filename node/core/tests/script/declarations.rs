@@ -30,6 +30,7 @@ pub(super) fn declared(words: &Words<'_>) -> Declared {
         "calendar" => Declared::Calendar(Calendar {
             complete_until: String::new(),
             working_days: vec![],
+            sources: Default::default(),
             key: key(name),
             time_zone: None,
             days: words.options.get("days").iter().map(ToString::to_string).collect(),

@@ -159,6 +159,7 @@ mod tests {
         Declared::Calendar(Calendar {
             complete_until: "2027-12-31".into(),
             working_days: vec!["2027-02-20".into()],
+            sources: std::sync::Arc::new([("working 2027-02-20".into(), "Holidays".into())].into()),
             key: ScheduleKey::new("default", "holidays"),
             time_zone: Some("Europe/Berlin".into()),
             days: vec![day.into()],

@@ -32,19 +32,22 @@ pub fn calendar(calendar: &Calendar) -> pb::Calendar {
         days: calendar.days.clone(),
         complete_until: calendar.complete_until.clone(),
         working_days: calendar.working_days.clone(),
+        sources: (*calendar.sources).clone(),
         periods: calendar.periods.iter().map(period).collect(),
         ..Default::default()
     }
 }
 
 /// Reads a calendar whose name was read already.
-pub fn read_calendar(key: ScheduleKey, calendar: pb::Calendar) -> Calendar {
+pub fn read_calendar(key: ScheduleKey, mut calendar: pb::Calendar) -> Calendar {
+    belfry_schedule::calendar_entries::forget_removed(&mut calendar);
     Calendar {
         key,
         time_zone: (!calendar.time_zone.is_empty()).then_some(calendar.time_zone),
         days: calendar.days,
         complete_until: calendar.complete_until,
         working_days: calendar.working_days,
+        sources: calendar.sources.into(),
         periods: calendar.periods.into_iter().map(|period| (period.start, period.end)).collect(),
         description: calendar.description,
     }

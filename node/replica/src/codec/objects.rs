@@ -247,6 +247,7 @@ fn encode_calendar(calendar: &Calendar) -> pb::Calendar {
         days: calendar.days.clone(),
         complete_until: calendar.complete_until.clone(),
         working_days: calendar.working_days.clone(),
+        sources: (*calendar.sources).clone(),
         periods: calendar.periods.iter().map(period).collect(),
         description: calendar.description.clone(),
     }
@@ -259,6 +260,7 @@ fn decode_calendar(calendar: pb::Calendar) -> Calendar {
         days: calendar.days,
         complete_until: calendar.complete_until,
         working_days: calendar.working_days,
+        sources: calendar.sources.into(),
         periods: calendar.periods.into_iter().map(|period| (period.from, period.until)).collect(),
         description: calendar.description,
     }

@@ -26,6 +26,14 @@ pub(super) fn level_of_client(headers: &HeaderMap, method: &Method) -> Result<u3
     }
 }
 
+/// Refuses a resource with a setting above the cluster's feature level, which a member would not understand.
+pub(super) fn check_level(message: &str, written: &impl Message, level: u32) -> Result<(), ApiError> {
+    match level::newest(message, &written.encode_to_vec()).filter(|part| part.needed > level) {
+        Some(part) => Err(ApiError::FeatureLevel { what: part.name, level, needed: part.needed }),
+        None => Ok(()),
+    }
+}
+
 /// Puts the stored settings above the level of a client back into its write (SENDER-1). `message` is the type of the resource, and
 /// `mask` has the paths that the write names.
 pub(super) fn protect<M: Message + Default>(

@@ -195,6 +195,7 @@ mod tests {
         let calendar = Calendar {
             complete_until: String::new(),
             working_days: vec![],
+            sources: Default::default(),
             key: ScheduleKey::new("ns", "berlin"),
             time_zone: Some("Europe/Berlin".into()),
             days: vec!["2026-11-25".into()],

@@ -14,7 +14,7 @@ pub(crate) const FILES: [&str; 3] = [
      DTSTART;TZID=Own:20270327T023000\nDURATION:PT1H\nRRULE:FREQ=DAILY;COUNT=3\nEND:VEVENT\nEND:VCALENDAR\n",
 ];
 
-/// Reads a file and imports it. Its days lie in the range, its periods fit, and a merge of the same file changes nothing.
+/// Reads a file and imports it. Its days lie in the range, its periods fit, and a second import changes nothing.
 pub fn ics(input: &[u8]) {
     let [first, today, last] =
         ["2026-01-01", "2027-02-01", "2029-12-31"].map(|day| day.parse().expect("a date"));
@@ -23,13 +23,22 @@ pub fn ics(input: &[u8]) {
     let readable = events.iter().filter(|event| event.fault.is_none());
     let (working, covered): (Vec<_>, Vec<_>) = readable.partition(|event| event.name.starts_with('M'));
     let ending = Ending::of(&covered, &working, today, last);
-    let entries = Entries { covered, working, ending, from: None, until: None, today };
+    let entries = Entries {
+        source: String::new(),
+        range: first..=last,
+        covered,
+        working,
+        ending,
+        from: None,
+        until: None,
+        today,
+    };
     let mut calendar = pb::Calendar::default();
-    if entries.replace(&mut calendar).is_err() {
+    if entries.import(&mut calendar).is_err() {
         return;
     }
     assert!(calendar.periods.len() <= CALENDAR_PERIODS_MAX);
     let imported = calendar.clone();
-    entries.merge(&mut calendar).expect("it fitted before");
+    entries.import(&mut calendar).expect("it fitted before");
     assert_eq!(calendar, imported);
 }

@@ -34,9 +34,6 @@ pub(crate) struct ImportArgs {
     name: String,
     /// The .ics file, or - for stdin.
     file: PathBuf,
-    /// Add the events to the calendar, and keep the days and periods that it has. Give --only and --except again.
-    #[arg(long)]
-    merge: bool,
     /// Take only events with this text in their name or description, ignoring case; repeatable.
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
@@ -84,6 +81,7 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
         return Err(refused(format!("{fault} (--except leaves an event out)")));
     }
     args.doubts(&events).iter().for_each(|doubt| warning(doubt));
+    let checked = args.check(&events);
     let has_time = |it: &&Event| !it.dates.is_empty() && (!it.is_moment || args.role(it) == Role::Working);
     let events: Vec<_> = events.iter().filter(has_time).collect();
     if events.is_empty() {
@@ -93,6 +91,7 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
     }
     let mut table = Table::new(vec!["EVENT", "TAKEN", "DAYS", "PERIODS", "LAST", "DESCRIPTION"]);
     context.printer.lay_out(&mut table, &args.rows(&events)).lines().for_each(prose);
+    checked.map_err(refused)?;
     if events.iter().all(|event| args.role(event) == Role::LeftOut) {
         return Err(refused("--only and --except leave no event: change them".to_owned()));
     }
@@ -101,12 +100,16 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
         warning(&args.lapses_in_words(&ending));
     }
     prose("");
-    let entries = Entries { covered, working, ending, from: args.from, until: args.until, today };
+    let file_name = args.file.file_name().unwrap_or_default().to_string_lossy();
+    let source = ics::source(if events[0].feed.is_empty() { &file_name } else { &events[0].feed });
+    let dates = || events.iter().flat_map(|event| &event.dates).copied();
+    let range = dates().min().unwrap_or(first)..=args.until.or_else(|| dates().max()).unwrap_or(last);
+    let entries =
+        Entries { source, range, covered, working, ending, from: args.from, until: args.until, today };
     // The edit runs again after a question or a conflict.
     let said = RefCell::new(BTreeSet::new());
     let edit = |calendar: &mut pb::Calendar| {
-        let remarks = if args.merge { entries.merge(calendar) } else { entries.replace(calendar) };
-        for remark in remarks.map_err(refused)? {
+        for remark in entries.import(calendar).map_err(refused)? {
             if said.borrow_mut().insert(remark.clone()) {
                 warning(&remark);
             }
@@ -130,19 +133,32 @@ impl ImportArgs {
         if is_chosen || any(&self.also) { Role::Covered } else { Role::LeftOut }
     }
 
-    /// Warnings of flags and events that may not do what the user expects.
+    /// Refuses flags that would store wrong days off.
+    fn check(&self, events: &[Event]) -> Result<(), String> {
+        let mut filters = self.only.iter().chain(&self.except).chain(&self.also);
+        if let Some(text) = filters.find(|text| !events.iter().any(|event| has(event, text))) {
+            return Err(format!(
+                "no event has `{text}` in its name or description: correct that flag, or leave it out"
+            ));
+        }
+        if let Some(text) =
+            self.working.iter().find(|text| !events.iter().any(|event| contains(&event.name, text)))
+        {
+            return Err(format!("no event has `{text}` in its name: correct --working, or leave it out"));
+        }
+        let is_off =
+            |word: &&str| events.iter().any(|it| self.role(it) == Role::Covered && it.name.contains(word));
+        match WORKING_WORDS.into_iter().find(is_off) {
+            Some(word) => {
+                Err(format!("`{word}` marks working days: add --working {word}, or --except {word}"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Warnings of events that may not do what the user expects.
     fn doubts(&self, events: &[Event]) -> BTreeSet<String> {
         let mut doubts = BTreeSet::new();
-        for text in self.only.iter().chain(&self.except).chain(&self.also) {
-            if !events.iter().any(|event| has(event, text)) {
-                doubts.insert(format!("no event has `{text}` in its name or description"));
-            }
-        }
-        for text in &self.working {
-            if !events.iter().any(|event| contains(&event.name, text)) {
-                doubts.insert(format!("no event has `{text}` in its name"));
-            }
-        }
         for event in events.iter().filter(|event| self.role(event) == Role::Covered) {
             if event.is_moment {
                 doubts.insert(format!(
@@ -157,11 +173,6 @@ impl ImportArgs {
             if let Some(zone) = &event.unknown_zone {
                 doubts.insert(format!(
                     "X-WR-TIMEZONE `{zone:.80}` is unknown, so times without a zone use that of the calendar or of each schedule: replace it with a name such as Europe/Berlin"
-                ));
-            }
-            if let Some(word) = WORKING_WORDS.into_iter().find(|word| event.name.contains(*word)) {
-                doubts.insert(format!(
-                    "events with `{word}` in their name are taken as time off: if they are working days, add --working {word}"
                 ));
             }
         }
@@ -186,7 +197,7 @@ impl ImportArgs {
                 format!("the file has no date for {list}: check that none is missing up to {until}")
             }
             None => format!(
-                "the file has no date for {list}, so it is complete only until {}: add a newer file with --merge, or give --until if no date is missing",
+                "the file has no date for {list}, so it is complete only until {}: import a newer file, or give --until if no date is missing",
                 ending.last_day
             ),
         }

@@ -71,6 +71,8 @@ impl SetArgs {
             &List::joined(&self.working_day),
             String::clone,
         )?;
+        // A day that is set by hand outlasts the next import.
+        calendar.sources.retain(|day, _| !days.contains(&Change::Put(day.clone())));
         if let Some(zone) = &self.tz {
             calendar.time_zone = if zone == "none" { String::new() } else { zone.clone() };
         }

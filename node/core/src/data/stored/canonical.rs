@@ -220,6 +220,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(65, calendar.complete_until.as_str(), Canonical::text)
                 .unless_default(66, calendar.working_days.as_slice(), |out, days| {
                     out.each(days.iter(), |out, day| out.text(day))
+                })
+                .unless_default(67, &Vec::from_iter(&*calendar.sources)[..], |out, sources| {
+                    out.each(sources.iter(), |out, (entry, feed)| out.text(entry).text(feed))
                 }),
             ObjectKind::Namespace(namespace) => {
                 out.unless_default(80, namespace.was_strict.into(), Canonical::number)

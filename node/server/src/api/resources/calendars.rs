@@ -11,8 +11,9 @@ use belfry_schedule::Violations;
 use tonic::{Request, Response, Status};
 
 use super::{Deletion, Expected, Listing, Putting, etag};
-use crate::access::Caller;
+use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
+use crate::api::older_clients::{check_level, protect};
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::codec::normal;
@@ -40,7 +41,7 @@ impl CalendarService for Api {
         let read = self.read_calendar("calendar", given, &mut found);
         let (declared, _) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
-        let declared = Declared::Calendar(declared);
+        let declared = Declared::Calendar(self.compatible_calendar(&permit, declared)?);
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         let consequences = if explain { Some(Box::new(self.explain_put(&putting).await?)) } else { None };
         Ok(Response::new(pb::Calendar { consequences, ..encode(&self.put(putting).await?)? }))
@@ -101,6 +102,17 @@ impl CalendarService for Api {
 }
 
 impl Api {
+    /// Refuses sources that a member does not understand yet, and keeps those that the sender cannot know (SENDER-1).
+    fn compatible_calendar(&self, permit: &Permit, given: Calendar) -> Result<Calendar, ApiError> {
+        let (level, stored) = self.0.replica.read(|state| {
+            (state.feature_level(), state.calendar(&given.key).map(|(it, _)| normal::calendar(it)))
+        });
+        let written = normal::calendar(&given);
+        check_level("Calendar", &written, level)?;
+        let Some(stored) = stored else { return Ok(given) };
+        Ok(normal::read_calendar(given.key, protect(permit.level(), "Calendar", &stored, written, &[])?))
+    }
+
     /// The consequences of a write. A new calendar has none.
     async fn explain_put(&self, putting: &Putting) -> Result<pb::Consequences, ApiError> {
         self.barrier(&putting.permit, Freshness::Linearizable).await?;

@@ -15,13 +15,12 @@ use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel_service_server::ChannelService;
 use belfry_schedule::Violations;
 use belfry_trust::ClusterKeys;
-use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::{Deletion, Expected, Listing, Putting, RACES_MAX, check_expected, etag};
 use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
-use crate::api::older_clients::protect;
+use crate::api::older_clients::{check_level, protect};
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
@@ -233,12 +232,7 @@ impl Api {
         given: &pb::Channel,
         stored: Option<&Object>,
     ) -> Result<pb::Channel, ApiError> {
-        let level = self.0.replica.read(State::feature_level);
-        if let Some(part) = belfry_schedule::level::newest("Channel", &given.encode_to_vec())
-            && part.needed > level
-        {
-            return Err(ApiError::FeatureLevel { what: part.name, level, needed: part.needed });
-        }
+        check_level("Channel", given, self.0.replica.read(State::feature_level))?;
         let Some(stored) = stored.and_then(Object::channel) else { return Ok(given.clone()) };
         protect(permit.level(), "Channel", &channels::shown(stored), given.clone(), &[])
     }

@@ -60,9 +60,33 @@ async fn sender_1_a_write_of_the_last_release_keeps_the_newer_settings() {
     alone.stop().await;
 }
 
+#[belfry_limit::test(paused)]
+async fn sender_1_an_older_client_keeps_the_sources_of_the_days_that_it_keeps() {
+    use pb::calendar_service_client::CalendarServiceClient;
+    let alone = Alone::start().await;
+    let days = ["2027-01-01", "2027-05-01"].map(String::from);
+    let sources = days.iter().map(|day| (day.clone(), "Bank".to_owned())).collect();
+    let name = "namespaces/a/calendars/holidays".to_owned();
+    let imported = pb::Calendar { name: name.clone(), days: days.to_vec(), sources, ..Default::default() };
+    let edited = pb::Calendar { name, days: days[..1].to_vec(), ..Default::default() };
+    let mut stored = pb::Calendar::default();
+    for (calendar, level) in [(imported, "11"), (edited, "10")] {
+        let mut request =
+            tonic::Request::new(pb::PutCalendarRequest { calendar: Some(calendar), ..Default::default() });
+        request.metadata_mut().insert(belfry_proto::LEVEL_HEADER, level.parse().unwrap());
+        stored = CalendarServiceClient::new(alone.channel.clone())
+            .put_calendar(request)
+            .await
+            .unwrap()
+            .into_inner();
+    }
+    assert_eq!(Vec::from_iter(stored.sources.keys()), ["2027-01-01"]);
+    alone.stop().await;
+}
+
 #[test]
 fn the_other_documents_have_no_newer_settings() {
-    let names = ["Pool", "Account", "Login", "Calendar", "Namespace"].map(|name| format!("belfry.v1.{name}"));
+    let names = ["Pool", "Account", "Login", "Namespace"].map(|name| format!("belfry.v1.{name}"));
     for field in belfry_proto::descriptors().all_messages().flat_map(|it| it.fields().collect::<Vec<_>>()) {
         let marks = belfry_proto::marks(&field);
         if marks.level > 0 && !marks.output_only {
