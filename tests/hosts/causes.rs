@@ -42,6 +42,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::DoneTwice | Cause::MergedPeriods | Cause::OwesUnstated => return None,
         // It needs a calendar. The tests of the API have it.
         Cause::FrozenPeriods => return None,
+        // The tests of the API and of the page of channels have it.
+        Cause::NoMatch => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full and slow disks have these.
@@ -149,6 +151,7 @@ async fn every_reader_names_the_same_cause() {
         let list = async || json(&cluster, follower, &["run", "list", name]).await;
         until(list, |list| list["runs"][0]["state"] == "RUNNING").await
     };
+    ok(&["pool", "set", "held", "--description", "moves"]).await;
     ok(&["pool", "pause", "held", "--reason", "migration"]).await;
     create("hog", "BY_HAND --pool narrow --command HANGS").await;
     runs("hog").await;

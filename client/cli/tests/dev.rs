@@ -281,9 +281,10 @@ fn the_report_has_the_sum_of_many_clean_schedules() {
     assert_eq!(applied.code, Some(0), "{}", applied.stderr);
 
     let screen = dev.at_terminal("report", 200);
-    assert!(screen.starts_with("Clean") && screen.contains("2000 schedules"), "{screen}");
-    assert!(!screen.contains("idle-"), "{screen}");
-    assert_eq!(dev.run(&["report", "-o", "wide"]).stdout.matches("idle-").count(), 2000);
+    assert!(screen.starts_with("Clean") && screen.contains("of 2000 schedules"), "{screen}");
+    // One is the example of those that no channel watches.
+    assert_eq!(screen.matches("idle-").count(), 1, "{screen}");
+    assert_eq!(dev.run(&["report", "-o", "wide"]).stdout.matches("idle-").count(), 1 + 2000);
     let halves = dev.at_terminal("report --by label=half", 200);
     for half in ["h0", "h1"] {
         assert!(halves.lines().any(|line| line.split_whitespace().take(2).eq([half, "1000"])), "{halves}");

@@ -573,6 +573,9 @@ const (
 	Concern_OPEN_HAND_OVER Concern_Cause = 34
 	// Periods had no successful run of their own, and their schedules do not state `liveness.owes`.
 	Concern_OWES_UNSTATED Concern_Cause = 35
+	// A pool, labels, a channel or a right matches nothing, as after a typo. Channels do not send it. `subject`: the pool, the
+	// channel or the account.
+	Concern_NO_MATCH Concern_Cause = 36
 )
 
 // Enum value maps for Concern_Cause.
@@ -617,6 +620,7 @@ var (
 		33: "SET_NOT_IN_FORCE",
 		34: "OPEN_HAND_OVER",
 		35: "OWES_UNSTATED",
+		36: "NO_MATCH",
 	}
 	Concern_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":    0,
@@ -658,6 +662,7 @@ var (
 		"SET_NOT_IN_FORCE":     33,
 		"OPEN_HAND_OVER":       34,
 		"OWES_UNSTATED":        35,
+		"NO_MATCH":             36,
 	}
 )
 
@@ -2479,7 +2484,9 @@ type Attention struct {
 	// deadline shows only after the next round of the liveness check.
 	NextDeadline *NextDeadline `protobuf:"bytes,88,opt,name=next_deadline,json=nextDeadline,proto3" json:"next_deadline,omitempty"`
 	// Up to 5 schedules that fire next, with their instants, found like `next_time`. Items count as their schedule.
-	Upcoming      []*ScheduleTime `protobuf:"bytes,89,rep,name=upcoming,proto3" json:"upcoming,omitempty"`
+	Upcoming []*ScheduleTime `protobuf:"bytes,89,rep,name=upcoming,proto3" json:"upcoming,omitempty"`
+	// A sentence about the schedules that no channel watches, if there are any. They do not prevent `all_clear`.
+	Unwatched     string `protobuf:"bytes,90,opt,name=unwatched,proto3" json:"unwatched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2617,6 +2624,13 @@ func (x *Attention) GetUpcoming() []*ScheduleTime {
 		return x.Upcoming
 	}
 	return nil
+}
+
+func (x *Attention) GetUnwatched() string {
+	if x != nil {
+		return x.Unwatched
+	}
+	return ""
 }
 
 // A deadline that is ahead, and the work that leads up to it.
@@ -5000,7 +5014,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bposition\x18\x05 \x01(\x04R\bposition\"I\n" +
 	"\x13GetAttentionRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1a\n" +
-	"\bselector\x18\x02 \x01(\tR\bselector\"\x82\x05\n" +
+	"\bselector\x18\x02 \x01(\tR\bselector\"\xa8\x05\n" +
 	"\tAttention\x12.\n" +
 	"\bconcerns\x18\x01 \x03(\v2\x12.belfry.v1.ConcernR\bconcerns\x12#\n" +
 	"\rfurther_count\x18\x02 \x01(\rR\ffurtherCount\x12%\n" +
@@ -5016,7 +5030,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x17unserved_schedule_count\x18V \x01(\x04R\x15unservedScheduleCount\x127\n" +
 	"\rpast_concerns\x18W \x03(\v2\x12.belfry.v1.ConcernR\fpastConcerns\x12<\n" +
 	"\rnext_deadline\x18X \x01(\v2\x17.belfry.v1.NextDeadlineR\fnextDeadline\x123\n" +
-	"\bupcoming\x18Y \x03(\v2\x17.belfry.v1.ScheduleTimeR\bupcoming\"\xad\x03\n" +
+	"\bupcoming\x18Y \x03(\v2\x17.belfry.v1.ScheduleTimeR\bupcoming\x12$\n" +
+	"\tunwatched\x18Z \x01(\tB\x06\u0083\x1c\x028\vR\tunwatched\"\xad\x03\n" +
 	"\fNextDeadline\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x125\n" +
 	"\bdue_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\adueTime\x12F\n" +
@@ -5062,7 +5077,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\vRECORD_DONE\x10\r\x12\x12\n" +
 	"\bOWE_EACH\x10\x0e\x1a\x04\xc0\x83\x1c\v\x12\x14\n" +
 	"\n" +
-	"OWE_LATEST\x10\x0f\x1a\x04\xc0\x83\x1c\v\"\xa2\v\n" +
+	"OWE_LATEST\x10\x0f\x1a\x04\xc0\x83\x1c\v\"\xb6\v\n" +
 	"\aConcern\x12.\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -5088,7 +5103,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0fheld_up_partial\x18\t \x01(\bR\rheldUpPartial\x122\n" +
 	"\fprimary_step\x18\n" +
 	" \x01(\v2\x0f.belfry.v1.StepR\vprimaryStep\x12\x1c\n" +
-	"\tredundant\x18\v \x01(\bR\tredundant\"\xd3\x05\n" +
+	"\tredundant\x18\v \x01(\bR\tredundant\"\xe7\x05\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tNO_LEADER\x10\x01\x12\r\n" +
@@ -5134,7 +5149,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\rZONE_DATA_OLD\x10 \x12\x14\n" +
 	"\x10SET_NOT_IN_FORCE\x10!\x12\x12\n" +
 	"\x0eOPEN_HAND_OVER\x10\"\x12\x17\n" +
-	"\rOWES_UNSTATED\x10#\x1a\x04\xc0\x83\x1c\v\"\x04\b\x14\x10\x14*\x10SETTINGS_DROPPED\"L\n" +
+	"\rOWES_UNSTATED\x10#\x1a\x04\xc0\x83\x1c\v\x12\x12\n" +
+	"\bNO_MATCH\x10$\x1a\x04\xc0\x83\x1c\v\"\x04\b\x14\x10\x14*\x10SETTINGS_DROPPED\"L\n" +
 	"\x14ForecastFiresRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1c\n" +
 	"\twhole_day\x18\x96\x01 \x01(\bR\bwholeDay\"\xfd\x02\n" +

@@ -37,7 +37,9 @@ pub(crate) fn traits(cause: Cause) -> CauseTraits {
         Cause::DiskLow => (13, true, false),
         Cause::DiskSlow => (13, true, true),
         Cause::SettingsDiffer => (13, true, false),
-        Cause::ArchiveBehind | Cause::BackupsStopped | Cause::ChannelFailing => (14, true, false),
+        Cause::ArchiveBehind | Cause::BackupsStopped | Cause::ChannelFailing | Cause::NoMatch => {
+            (14, true, false)
+        }
         Cause::TokenExpiring | Cause::CalendarEnding | Cause::CertificateExpiring => (15, true, false),
         Cause::LongPause | Cause::LevelHeld | Cause::ZoneDataOld => (16, true, false),
         Cause::Unspecified => (u8::MAX, false, false),

@@ -1,9 +1,10 @@
 //! The sums and the verdict of a whole report.
 //!
 //! - CLEAN-1: a report is clean only if it has no discrepancy, nothing urgent needs attention, no release is refused, no calendar is
-//!   ending, and the node could judge that.
+//!   ending, every name matches something, and the node could judge that.
 
 use belfry_proto::v1 as pb;
+use pb::concern::Cause;
 use pb::report_runs_response::Verdict;
 use pb::schedule_report::StateCount;
 
@@ -27,8 +28,8 @@ pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verd
 }
 
 /// Reports whether a cause makes runs go wrong, although it need not wake anybody.
-pub(crate) fn spoils_runs(cause: pb::concern::Cause) -> bool {
-    matches!(cause, pb::concern::Cause::SetNotInForce | pb::concern::Cause::CalendarEnding)
+pub(crate) fn spoils_runs(cause: Cause) -> bool {
+    matches!(cause, Cause::SetNotInForce | Cause::CalendarEnding | Cause::NoMatch)
 }
 
 /// The request for the current concerns that goes with a report. `None` if the range of the report has an end.
@@ -77,8 +78,6 @@ fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {
 
 #[cfg(test)]
 mod tests {
-    use pb::concern::Cause;
-
     use super::*;
 
     #[test]

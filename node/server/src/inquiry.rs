@@ -17,7 +17,7 @@ use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMill
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
     self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, StrandedSet, Suspect,
-    UnknownRun, UpstreamSearch,
+    UnknownRun, Unmatched, UpstreamSearch, Watcher,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -267,6 +267,55 @@ impl Inquiry {
             })
         };
         self.replica.read(|state| state.calendars_in_use().filter_map(ending).collect())
+    }
+
+    /// The names in question that match nothing, and the sentence about schedules without a channel. Of many schedules it reads the
+    /// newest, because a typo is found or mended early.
+    pub(crate) fn unmatched(
+        &self,
+        question: &Question<'_>,
+        facts: &Facts,
+        with_rights: bool,
+    ) -> (Vec<Unmatched>, String) {
+        self.replica.read(|state| {
+            let (ids, is_whole) = match own_schedules(state, question.namespaces.as_ref(), STEPS_PER_SLICE) {
+                Some(ids) => (ids, true),
+                None => {
+                    let newest: Vec<_> = state
+                        .schedule_ids_from(ScheduleId::default())
+                        .rev()
+                        .take(STEPS_PER_SLICE + 1)
+                        .collect();
+                    let is_whole = newest.len() <= STEPS_PER_SLICE;
+                    (newest, is_whole)
+                }
+            };
+            let schedules = ids.into_iter().filter_map(|id| state.schedule(id));
+            let counts = |it: &&Schedule| !it.is_deleted() && !it.is_retired() && (question.is_about)(it);
+            // The items of a group have its runs, and a group has none.
+            let all: Vec<_> = schedules.filter(counts).collect();
+            let with_runs: Vec<_> = all.iter().copied().filter(|it| !it.is_group()).collect();
+            let declared: Vec<_> = all.iter().copied().filter(|it| it.item().is_none()).collect();
+
+            let (mut unmatched, mut watchers) = (Vec::new(), Vec::new());
+            for (_, channel) in state.channels() {
+                let shown = crate::channels::shown(channel);
+                let is_asked = match &question.namespaces {
+                    Some(own) => !shown.all_namespaces && own.contains(&*channel.key.namespace),
+                    None => true,
+                };
+                let watcher = Watcher::of(channel.key.clone(), shown);
+                if is_asked {
+                    unmatched.extend(watcher.unmatched(state, is_whole.then_some(&declared)));
+                }
+                watchers.push(watcher);
+            }
+            unmatched.extend(facts.executors.iter().flat_map(|it| Unmatched::executors(&with_runs, it)));
+            if with_rights {
+                unmatched.extend(state.accounts().flat_map(|account| Unmatched::rights(state, account)));
+            }
+            (unmatched, now::unwatched(&declared, &watchers, is_whole))
+        })
     }
 
     /// The token of each account that lasts longest, unless it never expires.

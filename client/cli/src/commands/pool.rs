@@ -12,7 +12,7 @@ use super::common::{ActorArgs, Failures, schedules};
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
 use super::values::Count;
 use super::{Context, converse};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::output::prose;
 use crate::output::view::PoolView;
 use crate::text;
@@ -176,6 +176,19 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     show(context, change(context, &args.name, &args.change, edit).await?)
 }
 
+/// Refuses a name that is neither stored nor used. A pause of it would stop nothing.
+async fn check_exists(context: &Context, name: &str) -> Result<(), Failure> {
+    let client = context.client()?;
+    // A stored pool needs no search of all schedules.
+    let is_stored = !read(&client, &context.pool(name)?).await?.etag.is_empty();
+    if is_stored || in_use(&client).await?.contains(text::short_name(name)) {
+        return Ok(());
+    }
+    let why =
+        format!("no schedule uses the pool {name}: check the name, or create it with `belfry pool set`");
+    Err(Failure::new(Exit::NotFound, why))
+}
+
 async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
     let verdict = pb::Verdict { actor: args.actor.name(), reason: args.reason.clone(), ..Default::default() };
     let edit = |pool: &mut pb::Pool| {
@@ -187,14 +200,8 @@ async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
     };
     match &args.pools.name {
         Some(name) => {
-            let known = in_use(&context.client()?).await;
+            check_exists(context, name).await?;
             show(context, change(context, name, &args.change, edit).await?)?;
-            if known.is_ok_and(|all| !all.contains(text::short_name(name))) {
-                crate::output::warning(&format!(
-                    "no schedule uses the pool {name}, so nothing waits: check the name"
-                ));
-                return Ok(());
-            }
         }
         None => {
             let pause_one = async |name: &str| change(context, name, &args.change, &edit).await;
@@ -226,6 +233,7 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
         Ok(resumed)
     };
     if let Some(name) = &args.pools.name {
+        check_exists(context, name).await?;
         return show(context, resume_one(name).await?);
     }
     let pauses = pauses(&context.client()?).await?;

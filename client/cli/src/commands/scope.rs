@@ -6,7 +6,7 @@ use belfry_diagnosis::words::counted;
 use belfry_sdk::{Client, ClientError, pb};
 
 use super::Context;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::output::prose;
 use crate::text;
 
@@ -28,6 +28,12 @@ fn in_words(namespace: Option<&str>, selector: &str, verb: &str) -> Option<Strin
         }
     };
     Some(format!("there is no schedule {scope} to {verb}: check {slip}"))
+}
+
+/// The refusal of a command whose labels select no schedule.
+pub(crate) fn no_match(context: &Context, selector: impl std::fmt::Display) -> Failure {
+    let why = format!("no schedule in {} has the labels {selector}: check -l, and -N", context.parent());
+    Failure::new(Exit::NotFound, why)
 }
 
 /// Reports whether a namespace, or `-`, has a schedule with some labels.

@@ -231,6 +231,7 @@ fn a_pause_for_maintenance_delays_all_work_and_leaves_an_earlier_pause() {
         &format!("echo >> {}", witness.display()),
     ]);
     succeed(&dev, "schedule create copy --by-hand --pool erp --command true");
+    succeed(&dev, "pool set broken --slots 1");
     succeed(&dev, "pool pause broken --reason earlier");
     let paused = succeed(&dev, "pool pause --all --reason maintenance -o name");
     assert_eq!(paused.stdout, "pools/broken\npools/default\npools/erp\n");
@@ -238,9 +239,19 @@ fn a_pause_for_maintenance_delays_all_work_and_leaves_an_earlier_pause() {
     assert!(!witness.exists());
     assert!(dev.at_terminal("report", 100).contains("Paused pools: broken, default, erp"));
     assert!(paused.stderr.contains("`belfry pool resume --all --reason maintenance`"), "{}", paused.stderr);
-    assert!(
-        succeed(&dev, "pool pause later --reason disk").stderr.contains("no schedule uses the pool later")
+    dev.check_refused(
+        3,
+        "error: no schedule uses the pool later",
+        &["pool", "pause", "later", "--reason=disk"],
     );
+    dev.check_refused(3, "error: no schedule uses the pool later", &["pool", "resume", "later"]);
+    dev.check_refused(
+        3,
+        "error: no schedule in",
+        &["run", "repeat", "-l", "team=typo", "--state=failed", "--reason=x"],
+    );
+    succeed(&dev, "pool set later --slots 1");
+    succeed(&dev, "pool pause later --reason disk");
     dev.check_refused(2, "error: say which pause ends", &["pool", "resume", "--all"]);
     let resumed = succeed(&dev, "pool resume --all --reason maintenance -o name");
     assert_eq!(succeed(&dev, "pool resume --all --reason maintenance -o name").stdout, "");

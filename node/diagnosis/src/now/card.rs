@@ -165,6 +165,7 @@ fn title(problem: &Problem) -> Option<String> {
         Problem::SettingsDiffer(differences) => format!("Node {}", differences.node),
         Problem::SetNotInForce(set) => format!("Owner {}", set.owner),
         Problem::UnsafeHosts(hosts) => hosts.title(),
+        Problem::NoMatch(name) => name.title(),
         Problem::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
         Problem::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
         Problem::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
@@ -268,6 +269,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
             whole(if *has_expired { "Expired" } else { "Expires soon" })
         }
         Problem::UnsafeHosts(hosts) => whole(hosts.state()),
+        Problem::NoMatch(_) => whole("Matches nothing"),
         Problem::OpenHandOver { .. } => whole("Open hand-over"),
         Problem::LongPause { actor, reason } => {
             quoting(plain("Paused", "Paused for more than a day, with no end time"), actor, reason)

@@ -79,6 +79,8 @@ pub struct Facts {
     pub sets: Vec<super::StrandedSet>,
     /// The hosts of take-overs that are not safe.
     pub hosts: Vec<super::UnsafeHosts>,
+    /// The names that match nothing.
+    pub unmatched: Vec<super::Unmatched>,
     /// The calendars in use that have an end.
     pub calendars: Vec<EndingCalendar>,
     /// The token of each account that expires last. Empty unless the caller may see accounts.

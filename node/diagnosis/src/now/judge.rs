@@ -138,6 +138,8 @@ pub(super) enum Problem {
     OpenHandOver { command: String },
     /// The hosts of take-overs are not safe.
     UnsafeHosts(super::UnsafeHosts),
+    /// A name matches nothing.
+    NoMatch(super::Unmatched),
     /// A pause without an end has lasted for longer than [`LONG_PAUSE`].
     LongPause { actor: String, reason: String },
 }
@@ -332,6 +334,7 @@ impl Problem {
             Problem::CalendarEnding { .. } => Cause::CalendarEnding,
             Problem::TokenExpiring { .. } => Cause::TokenExpiring,
             Problem::OpenHandOver { .. } | Problem::UnsafeHosts(_) => Cause::OpenHandOver,
+            Problem::NoMatch(_) => Cause::NoMatch,
             Problem::LongPause { .. } => Cause::LongPause,
         }
     }
@@ -402,6 +405,7 @@ impl Problem {
             Problem::ChannelFailing { channel, .. } => channel.clone(),
             Problem::SetNotInForce(set) => set.name(),
             Problem::UnsafeHosts(hosts) => hosts.subject(),
+            Problem::NoMatch(name) => name.subject(),
             Problem::ArchiveBehind(archive) => archive.name.clone(),
             Problem::CalendarEnding { calendar, .. } => calendar.clone(),
             Problem::TokenExpiring { account, .. } => names::account_name(account),
@@ -481,6 +485,13 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     }
     for hosts in &facts.hosts {
         all.entry(Problem::UnsafeHosts(hosts.clone())).or_default();
+    }
+    // A pool whose runs wait already has the urgent concern.
+    let is_told = |name: &super::Unmatched| {
+        all.keys().any(|problem| traits(problem.cause()).holds_up && problem.subject() == name.subject())
+    };
+    for name in facts.unmatched.iter().filter(|name| !is_told(name)).collect::<Vec<_>>() {
+        all.entry(Problem::NoMatch(name.clone())).or_default();
     }
     for archive in &facts.archives {
         all.entry(Problem::ArchiveBehind(archive.clone())).or_default().since = archive.since;

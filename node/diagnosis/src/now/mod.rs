@@ -31,6 +31,7 @@ mod next_deadline;
 mod settings;
 mod stopped_repair;
 mod stranded_sets;
+mod unmatched;
 mod upstream;
 mod words;
 
@@ -67,6 +68,7 @@ pub use self::next_deadline::NextDeadline;
 pub use self::settings::DIGEST;
 pub(crate) use self::stopped_repair::StoppedRepair;
 pub use self::stranded_sets::{RunningSet, StrandedSet};
+pub use self::unmatched::{Unmatched, Watcher, unwatched};
 pub use self::upstream::{UpstreamSearch, is_held_up};
 use crate::words::counted;
 

@@ -176,6 +176,7 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
         Problem::SettingsDiffer(differences) => differences.text(),
         Problem::SetNotInForce(set) => set.text(),
         Problem::UnsafeHosts(hosts) => hosts.text(),
+        Problem::NoMatch(name) => name.text(),
         Problem::ArchiveBehind(archive) => archive.text(),
         Problem::DoneTwice { .. } => {
             suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default()
@@ -446,11 +447,12 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
         )],
         Problem::SetNotInForce(set) => set.steps(),
         Problem::UnsafeHosts(hosts) => hosts.steps(),
+        Problem::NoMatch(name) => name.steps(),
         Problem::ArchiveBehind(archive) => archive.steps(),
         Problem::CalendarEnding { calendar, .. } => vec![
             steps::advice(
                 "Add a newer file, with the same filters as before",
-                format!("belfry calendar import {} FILE --merge", short(calendar)),
+                format!("belfry calendar import {} FILE", short(calendar)),
             ),
             steps::advice(
                 "Or add the days by hand",

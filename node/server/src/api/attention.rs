@@ -45,6 +45,7 @@ impl Api {
         let question =
             Question { namespaces: namespaces(caller, &scope), is_about: &is_about, now: self.0.clock.now() };
 
+        let mut unwatched = String::new();
         let mut facts = if let Scope::Schedule(key) = &scope {
             let ids = self.0.replica.read(|state| with_items(state, key));
             let ids = ids.ok_or(ApiError::ScheduleNotFound { name: request.parent })?;
@@ -64,6 +65,8 @@ impl Api {
                 facts.calendars = inquiry.ending_calendars(is_asked);
                 facts.sets = inquiry.stranded_sets(facts.now, is_asked);
                 facts.hosts = inquiry.unsafe_hosts(&facts, is_asked);
+                (facts.unmatched, unwatched) =
+                    inquiry.unmatched(&question, &facts, caller.administers().is_ok());
             }
             if caller.administers().is_ok() {
                 facts.tokens = inquiry.last_tokens();
@@ -91,6 +94,7 @@ impl Api {
             next_time: next.first().map(|(at, _)| encode::timestamp(*at)),
             next_schedule: next.first().map(|(_, key)| names::schedule_name(key)).unwrap_or_default(),
             upcoming: upcoming.collect(),
+            unwatched,
             next_deadline: if is_narrowed { None } else { inquiry.next_deadline(&question) },
             ..attention
         })

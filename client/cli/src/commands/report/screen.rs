@@ -131,7 +131,9 @@ fn notes(report: &Report) -> String {
         let (name, summary) = (names::shown(&repair.name), text::printable(&repair.summary));
         text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
     }
-    text + &named("Paused", &report.paused) + &named("Paused pools", &report.paused_pools)
+    text + &named("Paused", &report.paused)
+        + &named("Paused pools", &report.paused_pools)
+        + &text::printable(&report.now.unwatched)
 }
 
 /// The progress of schedules with items, and the schedules that have missed a success.

@@ -16,7 +16,7 @@ use crate::commands::common::{Selector, check_narrow, confirm};
 use crate::commands::{Context, scope};
 use crate::exit::Failure;
 use crate::names;
-use crate::output::{prose, warning};
+use crate::output::prose;
 use crate::text;
 
 /// The reason with which a node refuses work that is done or under way.
@@ -83,10 +83,7 @@ impl SelectionArgs {
                 .await
                 .unwrap_or(true)
             {
-                warning(&format!(
-                    "no schedule in {} has the labels {selector}: check -l, and -N",
-                    context.parent()
-                ));
+                return Err(scope::no_match(context, selector));
             }
             return Ok(Vec::new());
         }

@@ -12,7 +12,7 @@ use crate::commands::Context;
 use crate::commands::common::{RequestArgs, Selector, check_narrow, question_about, schedules};
 use crate::commands::consequences::Consent;
 use crate::commands::range::Selection;
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct MatchArgs {
@@ -108,9 +108,7 @@ impl MatchArgs {
         check_narrow(selector)?;
         let names = selected(client, &context.parent(), selector).await?;
         if names.is_empty() {
-            let why =
-                format!("no schedule in {} has the labels {selector}: check -l, and -N", context.parent());
-            return Err(Failure::new(Exit::NotFound, why));
+            return Err(crate::commands::scope::no_match(context, selector));
         }
         Matched::selection(names, verb, self.yes, dry_run)
     }

@@ -118,7 +118,7 @@ impl State {
     }
 
     /// All schedule handles from `from` on, deleted ones with rows included.
-    pub fn schedule_ids_from(&self, from: ScheduleId) -> impl Iterator<Item = ScheduleId> + '_ {
+    pub fn schedule_ids_from(&self, from: ScheduleId) -> impl DoubleEndedIterator<Item = ScheduleId> + '_ {
         self.slots.range(from..).map(|(id, _)| id)
     }
 
