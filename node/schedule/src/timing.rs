@@ -57,7 +57,7 @@ impl Reader<'_> {
         }
         let recurs = stored.is_some_and(|it| !is_by_hand(it) && !it.include.iter().all(is_single));
         if recurs && timing.include.iter().all(is_single) {
-            let why = "has only single dates, which would end the recurrence: give the recurring rule too, create a second schedule, or first end it with `belfry schedule set --by-hand`";
+            let why = "has only single dates, which would end the recurrence: give the recurring rule too, create a second schedule, or first end it with `belfry schedule set NAME --by-hand`";
             found.add(format_args!("{FIELD}.include"), why);
             return None;
         }

@@ -109,7 +109,12 @@ impl Display for Violations {
             [only] => only.fmt(f),
             // The message travels in a header, twice. The details have the others.
             [first, second, ..] => {
-                write!(f, "{} fields are not valid, such as {} and {first}", self.count(), second.field)
+                write!(
+                    f,
+                    "{} fields are not valid, such as {}. The first is {first}",
+                    self.count(),
+                    second.field
+                )
             }
             [] => f.write_str("all fields are valid"),
         }
@@ -150,7 +155,10 @@ mod tests {
             found.add("states", "is none");
         }
         assert_eq!((found.all().len(), found.count()), (VIOLATIONS_MAX, 100_000));
-        assert_eq!(found.to_string(), "100000 fields are not valid, such as states and states: is none");
+        assert_eq!(
+            found.to_string(),
+            "100000 fields are not valid, such as states. The first is states: is none"
+        );
         assert!(found.check().is_err());
     }
 
