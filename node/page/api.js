@@ -24,7 +24,7 @@ export class Refused extends Error {
 }
 
 /** True if a change was refused because another change came first. @param {unknown} error */
-export const isConflict = (error) => error instanceof Refused && ["ETAG_MISMATCH", "PLAN_CHANGED", "NOT_OWED"].includes(error.reason);
+export const isConflict = (error) => error instanceof Refused && ["ETAG_MISMATCH", "PLAN_CHANGED", "NOT_OWED", "OWING"].includes(error.reason);
 
 /** A call without an answer of the node: the node, the network or a proxy between them failed. */
 export class Unanswered extends Error {}

@@ -4,7 +4,7 @@
 // - PAGE-2: a hidden page asks for nothing.
 
 import { Refused, Unanswered, follow, identify, read, requestId } from "./api.js";
-import { CHANGED, show } from "./dialogs.js";
+import { CHANGED, ask, show } from "./dialogs.js";
 import { byId, h, patch } from "./dom.js";
 import { askForLogin, endSignOn, showWho } from "./login.js";
 import { deadEnd } from "./parts.js";
@@ -34,6 +34,8 @@ let isPulsing = false;
 let age = () => {};
 /** Ends what the page before has begun. */
 let leave = () => {};
+/** True while the page that is shown has changes that are not saved. */
+let hasDraft = () => false;
 /** The scroll position at which each entry of the history was left. The browser's own restoration comes before the content. @type {Map<string, number>} */
 const places = new Map();
 history.scrollRestoration = "manual";
@@ -84,6 +86,24 @@ async function open() {
   if (location.hash === wanted) await enter(view);
 }
 
+/** Follows a change of the address, but asks before a draft is lost. @param {HashChangeEvent} event */
+function navigate({ oldURL, newURL }) {
+  if (!hasDraft()) return open();
+  history.pushState(requestId(), "", oldURL);
+  ask({
+    title: "Discard your changes?",
+    lead: "They are not saved.",
+    button: "Discard them",
+    isGrave: true,
+    isUnsigned: true,
+    async send() {
+      hasDraft = () => false;
+      location.replace(newURL);
+      return [];
+    },
+  });
+}
+
 /** @param {View} view */
 function enter(view) {
   leave();
@@ -97,6 +117,7 @@ function enter(view) {
     get cluster() { return isLost ? undefined : cluster; },
   };
   const page = view(shell);
+  hasDraft = () => isOpen && Boolean(page.hasDraft?.());
   let [isOpen, isLoaded, isDrawn, timer, stream] = [true, false, false, 0, { path: "", close: () => {} }];
   /** The start of the load whose content is shown. The wall clock goes on while a laptop sleeps. */
   let loadedAt = 0;
@@ -255,7 +276,8 @@ offerZones(byId("clock"), show, () => dispatchEvent(new Event(CHANGED)));
 byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
 addEventListener(CHANGED, outdateCount);
-addEventListener("hashchange", open);
+addEventListener("hashchange", navigate);
+addEventListener("beforeunload", (event) => hasDraft() && event.preventDefault());
 setInterval(pulse, PULSE);
 setInterval(recount, PULSE);
 setInterval(() => {

@@ -49,7 +49,7 @@ export function changesOf(name, redraw) {
     /** @param {Schedule | undefined} schedule */
     draw(schedule) {
       const lines = withResults(changes, schedule).slice(0, wanted).map(({ one, after, isLast }) => h("li", { "data-key": one.id },
-        h("p", {}, h("b", {}, VERBS[one.method]), ` by ${authorOf(one)}`, one.reason && [": ", h("bdi", {}, one.reason)], h("span.soft", {}, ` · ${moment(one.change_time)}`)),
+        h("p", {}, h("b", {}, VERBS[one.method]), one.until_time && ` until ${moment(one.until_time)}`, ` by ${authorOf(one)}`, one.reason && [": ", h("bdi", {}, one.reason)], h("span.soft", {}, ` · ${moment(one.change_time)}`)),
         one.method === "UpdateSchedule" && (one.former && after ? difference(SCHEDULE, one.former, after) : h("p.soft", {}, "The details are no longer kept.")),
         one.former && schedule && may("EDIT", name) &&
           h("button.quiet", { onclick: () => about(name, (present) => goBack(present, one)) }, isLast ? "Undo…" : "Revert to before this…")));

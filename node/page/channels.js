@@ -6,7 +6,7 @@ import { h, withLinks } from "./dom.js";
 import { TYPES } from "./fields.js";
 import { formPage, nameField, split } from "./form.js";
 import { badge, empty, icon, pageHead, scheduleName } from "./parts.js";
-import { away, capital, count, exact, link } from "./words.js";
+import { away, capital, count, exact, link, now } from "./words.js";
 
 /** @import { Field } from "./fields.js" */
 /** @import { Channel, Page, Shell } from "./types" */
@@ -15,6 +15,9 @@ const ROWS = 50;
 /** Most namespaces of an account that one page reads. */
 const NAMESPACES = 10;
 const KEPT = "Secret parts show as ***. Leave them to keep them";
+
+/** The result of the last test from this page, by channel. The node keeps only real deliveries. @type {Map<string, { time: string, delivered: boolean, answer: string }>} */
+const tests = new Map();
 
 const shortName = (/** @type {string} */ name) => name.replace("namespaces/", "").replace("/channels/", "/");
 /** @param {string} kind @param {string} placeholder @returns {Field} */
@@ -105,11 +108,13 @@ function card(channel) {
   const receiver = /** @type {Record<string, any>} */ (channel)[kind] ?? {};
   const isFailing = failed && !(Date.parse(delivered ?? "") >= Date.parse(failed));
   const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
-  const working = delivered ? badge("ok", "Delivers") : badge("idle", "Nothing sent yet", "out");
+  const working = delivered ? badge("ok", "Delivers") : badge("idle", "No alert sent yet", "out");
+  const test = tests.get(name);
+  const hasFailedTest = test && !test.delivered && !(Date.parse(delivered ?? "") >= Date.parse(test.time));
   const addresses = receiver.to ?? [receiver.url, ...receiver.peers ?? []];
   return h("article.card.panel.channel", { "data-key": name },
     h("header", {},
-      h("h2", {}, scheduleName(shortName(name))), isFailing ? badge("bad", "Failing") : working,
+      h("h2", {}, scheduleName(shortName(name))), isFailing || hasFailedTest ? badge("bad", "Failing") : working,
       mayChange(channel) && h("div.row.end", {},
         h("button.quiet", { onclick: () => remove(channel) }, "Delete…"),
         h("a.button.quiet", { href: `${link(name)}/edit` }, "Change"),
@@ -117,18 +122,20 @@ function card(channel) {
     h("dl", {},
       description && [h("dt", {}, "About"), h("dd", { dir: "auto" }, withLinks(description))],
       h("dt", {}, "Receiver"), h("dd", {}, RECEIVERS[kind]?.[0], " ", h("code.soft", {}, addresses.join(", "))),
-      h("dt", {}, "Sends"), h("dd", {}, sends(channel)),
+      h("dt", {}, "Sends"), h("dd", {}, sends(channel, name.split("/")[1])),
       h("dt", {}, "Last delivery"), h("dd", {}, delivered ? ago(delivered) : "none yet", pending && ` · ${count(pending, "message waits", "messages wait")}`),
+      test && [h("dt", {}, "Your test"), h("dd", {}, test.delivered ? "delivered " : "not delivered ", ago(test.time), ": ", h("samp", {}, test.answer))],
       failed && [h("dt", {}, "Last error"),
         h("dd", {}, h(isFailing ? "pre.error.bad" : "pre.error.idle", {}, h("b", {}, ago(failed)), " ", h("samp", {}, error)))],
       incidents.length > 0 && [h("dt", {}, "Open"), h("dd", {}, incidents.slice(0, 5).map(({ text, delivery_time: sent }) => h("p", {}, text, !sent && h("span.soft", {}, " · not sent yet"))),
         incidents.length > 5 && h("p.soft", {}, `and ${incidents.length - 5} more`))]));
 }
 
-/** The occasions for a message, in words. @param {Channel} channel */
-function sends(channel) {
+/** The occasions for a message, in words. @param {Channel} channel @param {string} namespace */
+function sends(channel, namespace) {
   const { selector, urgent_only: isUrgent, remind, every_run: runs = [], cluster } = channel;
-  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
+  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`,
+    channel.all_namespaces ? "in all namespaces" : `in the namespace ${namespace}`,
     (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
   const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
   return capital([told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), channel.every_pause && "each pause",
@@ -144,7 +151,8 @@ export const testChannel = (name) => ask({
   isRepeated: true,
   about: () => [h("p", {}, "The people behind this channel get a real message.")],
   async send() {
-    const { delivered, answer = "" } = await change("POST", `v1/${name}:test`, {});
+    const { delivered = false, answer = "" } = await change("POST", `v1/${name}:test`, {});
+    tests.set(name, { time: new Date(now()).toISOString(), delivered, answer });
     if (!delivered) throw new Error(`Not delivered: ${answer}`);
     return [`Delivered: ${answer}`];
   },
@@ -187,7 +195,12 @@ export function channelPage(shell) {
       }
       return change("PUT", withQuery(path, query), { ...draft, name: undefined });
     },
-    meaning: async (draft) => [h("h2", {}, "It sends"), h("p", {}, `${sends(draft)}.`)],
+    async meaning(draft) {
+      const namespace = isNew ? split(draft.name)[0] : name.split("/")[1];
+      const watched = await read(`v1/namespaces/${draft.all_namespaces ? "-" : namespace}/schedules`, { page_size: 1 }).catch(() => undefined);
+      return [h("h2", {}, "It sends"), h("p", {}, `${sends(draft, decodeURIComponent(namespace))}.`),
+        watched && !watched.schedules && h("p.wait", {}, "There is no schedule there. A name such as billing/oncall watches the namespace billing.")];
+    },
     done: (saved) => [shortName(saved.name), "#/channels"],
   });
 }

@@ -59,7 +59,7 @@ export function clusterPage(shell) {
 
 /** @param {Cluster} cluster @param {Executor[] | undefined} executors */
 function totals({ schedule_count: schedules, running_count: running, due_count: due }, executors) {
-  const figures = { Schedules: of(schedules), Running: of(running), Waiting: of(due), Executors: executors ? of(executors.length) : "–" };
+  const figures = { "Schedules and items": of(schedules), Running: of(running), Waiting: of(due), Executors: executors ? of(executors.length) : "–" };
   return h("dl.card.figures.totals", {},
     Object.entries(figures).map(([label, figure]) => h("div", {}, h("dt", {}, label), h("dd.figure", {}, figure))));
 }

@@ -18,8 +18,20 @@ const bytes = (at, label) => [
 /** @type {import("./fields.js").Type} */
 const weekdays = {
   show: (list) => list.map((/** @type {{ day: string, nth?: number }} */ { day, nth }) => (nth ? `${day}#${nth}` : day)).join(", "),
-  read: (text) => words.read(text).map((word) => word.split("#")).map(([day, nth = ""]) => ({ day, nth: numbers.read(nth)[0] })),
+  read: (text) => words.read(text.toUpperCase()).flatMap(daysOf).map((word) => word.split("#")).map(([day, nth = ""]) => ({ day, nth: numbers.read(nth)[0] })),
 };
+
+const WEEK = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
+
+/** The days of a range such as `FRI-MON`. Any other word stays. @param {string} word */
+function daysOf(word) {
+  const [first, last = -1, further] = word.split("-").map((day) => WEEK.indexOf(day));
+  if (first < 0 || last < 0 || further !== undefined) return [word];
+  return [...WEEK, ...WEEK].slice(first, last + (last < first ? 8 : 1));
+}
+
+/** @type {import("./fields.js").Type} */
+const clocks = { ...words, read: (text) => words.read(text).map((word) => word.replace(/^\d:/, "0$&")) };
 
 /** @param {string} dialect @returns {Field} */
 const byHand = (dialect) => ({
@@ -37,8 +49,8 @@ const rule = (label) => [{
       byHand("cron"), byHand("quartz"),
     ]],
     calendar: ["Days and times", [
-      { at: "calendar.times", label: "Times", type: words, attributes: required("09:00, 17:30") },
-      { at: "calendar.weekdays", label: "Weekdays", type: weekdays, hint: "MON, or FRI#2 for the second Friday" },
+      { at: "calendar.times", label: "Times", type: clocks, attributes: required("09:00, 17:30") },
+      { at: "calendar.weekdays", label: "Weekdays", type: weekdays, hint: "MON-FRI, or FRI#2 for the second Friday" },
       { at: "calendar.month_days", label: "Days of the month", type: numbers, hint: "-1 is the last day" },
       { at: "calendar.workdays", label: "Working days of the month", type: numbers, hint: "-1 is the last working day" },
       { at: "calendar.weeks", label: "Every how many weeks", type: number, hint: "2 for every second week. It needs weekdays" },

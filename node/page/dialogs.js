@@ -24,7 +24,8 @@ import { now } from "./words.js";
  * @property {string} [value]
  * @property {Record<string, any>} [attributes]
  * @property {Choice[]} [choices]
- * @property {boolean} [isOpen] - None of the choices is chosen at first.
+ * @property {boolean} [isOpen] - All choices are shown. Without a value, none is chosen at first.
+ * @property {(values: Values) => boolean} [when] - The condition for showing it.
  */
 
 /**
@@ -171,6 +172,10 @@ class Asking {
   }
 
   onInput() {
+    for (const { name, when } of this.question.fields ?? []) {
+      const input = /** @type {HTMLInputElement | null} */ (when ? this.form.querySelector(`[name=${name}]`) : null);
+      if (input) input.disabled = /** @type {HTMLElement} */ (input.parentElement).hidden = !when?.(this.values());
+    }
     const deciding = Object.entries(this.values()).filter(([name, value]) => value && name !== "reason" && name !== "actor");
     const key = JSON.stringify([deciding, this.question.chosen?.()]);
     if (this.question.look && !this.question.isBarred && key !== this.looked) {
@@ -187,7 +192,7 @@ class Asking {
     if (number !== this.looks || !isShown(this.form)) return;
     const given = this.values();
     const signed = { ...given, reason: given.reason?.trim() || "dry run", actor: given.actor || "dashboard" };
-    const isComplete = !this.form.querySelector("[name]:invalid:not([name=reason])");
+    const isComplete = !this.form.querySelector("[name]:enabled:invalid:not([name=reason])");
     const answer = isComplete ? await this.question.look?.(signed).catch((error) => error) : { text: [] };
     if (number !== this.looks) return;
     this.sight = answer instanceof Error ? { text: [h("p.wrong", {}, errorInWords(answer))], isBarred: true } : answer;
@@ -254,7 +259,7 @@ function carryOver(given) {
 /** @param {Field} field */
 function control({ name, label, hint, value: initial, attributes, choices, isOpen }) {
   if (isOpen && choices) {
-    return h("fieldset", {}, h("legend", {}, label), h("div.choices", {}, choices.map((one) => choice(one, { name, required: true }))));
+    return h("fieldset", {}, h("legend", {}, label), h("div.choices", {}, choices.map((one) => choice(one, { name, required: true, checked: one[0] === initial }))));
   }
   return h("label", {}, label, choices
     ? h("select", { name }, choices.map(([value, text]) => h("option", { value, selected: value === initial }, text)))

@@ -15,6 +15,7 @@ import { fromWall, wall } from "./zone.js";
  * @typedef {object} Type - The text of a value in a control, and back.
  * @property {(value: any) => string} show
  * @property {(text: string, former?: any, stored?: any) => any} read
+ * @property {(text: string) => string} [fault] - A mistake that the value would not show, so that the node could not refuse it.
  * @property {boolean} [isSet] - The text lists names, and a difference has only those that go and come.
  * @property {Record<string, any>} [attributes] - With `rows`, the control has several lines.
  *
@@ -82,6 +83,12 @@ export const TYPES = {
   pairs: {
     show: (map) => Object.entries(map).map(([key, value]) => `${key}=${value && quoted(value)}`).join("\n"),
     read: (text) => Object.fromEntries(linesOf(text).map((line) => line.split(/\s*=\s*(.*)/s)).map(([key, value = ""]) => [key, unquoted(value)])),
+    fault(text) {
+      const names = linesOf(text).map((line) => line.split(/\s*=/)[0]);
+      const bare = linesOf(text).find((line) => !line.includes("="));
+      const twice = names.find((name, index) => names.indexOf(name) < index);
+      return bare ? `${bare} has no value: write name=value` : twice ? `${twice} stands twice: remove one` : "";
+    },
     attributes: { rows: 2, placeholder: "name=value, one per line" },
   },
 };
@@ -172,8 +179,10 @@ function single(field, path, editor, around) {
   const attributes = {
     name: path, "data-bound": true, dir: "auto", spellcheck: "false", autocapitalize: "off", "aria-invalid": errors.length > 0 && "true",
     placeholder: !text && !field.isSecret && textOf(field, get(editor.checked, path)), ...type.attributes, ...field.attributes,
-    oninput: (/** @type {any} */ { target }) =>
-      write(target.value || keepsEmpty || field.attributes?.required ? type.read(target.value, get(editor.draft, path), get(editor.stored, path)) : undefined),
+    oninput: (/** @type {any} */ { target }) => {
+      target.setCustomValidity(type.fault?.(target.value) ?? "");
+      write(target.value || keepsEmpty || field.attributes?.required ? type.read(target.value, get(editor.draft, path), get(editor.stored, path)) : undefined);
+    },
     // A browser cannot point at a field that is folded away.
     oninvalid: (/** @type {any} */ { target }) => target.closest("details")?.setAttribute("open", ""),
   };

@@ -52,6 +52,8 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
   const touched = new Set();
   let [id, typing, edits, isTried, isSaving] = [requestId(), 0, 0, false, false];
   let sight = sightOf([]);
+  /** The draft is saved, or its author has given it up. */
+  let isOver = false;
   /** The number of edits that `sight` takes into account. */
   let foreseen = 0;
 
@@ -105,6 +107,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
     const here = location.hash;
     try {
       const [name, address] = done(!isNew && isSame(stored, draft) ? stored : await write(draft, stored, { request_id: id }));
+      isOver = true;
       say([`${name} is saved`]);
       if (location.hash === here) location.hash = address;
       return;
@@ -123,6 +126,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
     title,
     // A form must not change under the hand of its reader.
     every: Infinity,
+    hasDraft: () => !isOver && !isSame(stored, draft),
     async load() {
       if (stored || !isAllowed) return;
       stored = await read();
@@ -150,7 +154,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
             h("footer.row", {},
               h("div", { role: "status" }, sight.text),
               h("p.wrong", { role: "alert" }, wrong.filter(Boolean).join(" ")),
-              h("a.button", { href: back }, isNew ? "Discard" : "Cancel"),
+              h("a.button", { href: back, onclick: () => { isOver = true; } }, isNew ? "Discard" : "Cancel"),
               h(sight.isGrave ? "button.solid.danger" : "button.solid", { onclick: once }, isNew ? "Create" : saveInWords(sight))))),
       ];
     },

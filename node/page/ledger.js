@@ -79,8 +79,9 @@ function work({ name, state, period }) {
 }
 
 /** @param {Period} period @returns {Child} */
-function doneBy({ run, run_time: time, actor = "another run", state, text }) {
-  if (run) return h("a", { href: link(run), title: text }, `by ${actor}`, time && ` at ${brief(time)}`);
+function doneBy({ run, run_time: time, actor, recorded, state, text }) {
+  const by = recorded ? `by hand, says ${actor}` : actor ? `by a rerun for ${actor}` : "by another run";
+  if (run) return h("a", { href: link(run), title: text }, by, time && ` at ${brief(time)}`);
   return state === "EXCUSED" && text?.replace(/^excused:? /, "");
 }
 

@@ -67,8 +67,9 @@ export function nowPage(shell) {
         h("div.split", { "data-key": "now" },
           h("div.stack", {},
             // A tick would say that the work is done.
-            isClear && empty(repairs.answer?.repairs ? "repair" : "ok", attention.summary, activity(shell.cluster)),
-            cards(attention, [open(), paused()])),
+            isClear && empty(repairs.answer?.repairs ? "repair" : "ok", attention.summary, activity(attention, shell.cluster)),
+            cards(attention, [open(), paused()]),
+            attention.unwatched && h("p.soft", {}, attention.unwatched, " ", h("a.link", { href: "#/channels" }, "Channels"))),
           h("div.stack.outlook", {}, panels())),
       ];
     },
@@ -103,10 +104,10 @@ function cards({ concerns = [], past_concerns: past = [], further_count: further
   ];
 }
 
-/** @param {Cluster | undefined} cluster */
-function activity(cluster) {
+/** @param {Attention} attention @param {Cluster | undefined} cluster */
+function activity({ schedule_count: schedules = 0 }, cluster) {
   if (!cluster) return null;
-  const { schedule_count: schedules = 0, running_count: running = 0, due_count: due = 0 } = cluster;
+  const { running_count: running = 0, due_count: due = 0 } = cluster;
   const runs = `${running.toLocaleString("en")} running · ${due.toLocaleString("en")} waiting`;
   return `${count(schedules, "schedule")} · ${runs}`;
 }

@@ -7,7 +7,7 @@ import { foresee } from "./consequences.js";
 import { NAMED, about, ask, askedAt, listed, reason, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { away, count, short } from "./words.js";
-import { dayAndClock } from "./zone.js";
+import { dayAndClock, fromWall } from "./zone.js";
 
 /** @import { Field, Values } from "./dialogs.js" */
 /** @import { Child, Pause, Schedule } from "./types" */
@@ -15,10 +15,16 @@ import { dayAndClock } from "./zone.js";
 /** @type {Field} */
 const HOW_LONG = {
   name: "hours", label: "For how long?",
-  choices: [["1", "an hour"], ["8", "8 hours"], ["24", "a day"], ["168", "a week"], ["", "until someone resumes it"]],
+  choices: [["1", "an hour"], ["8", "8 hours"], ["24", "a day"], ["168", "a week"], ["time", "until a time"], ["", "until someone resumes it"]],
 };
-/** The end of a pause, counted from the time at which the dialog was opened: a second try is the same request (ACT-1). @param {string} hours */
-const end = (hours) => (hours ? new Date(askedAt + Number(hours) * 3_600_000).toISOString() : undefined);
+/** @type {Field} */
+const UNTIL = { name: "until", label: "Until, in your zone", attributes: { type: "datetime-local" }, when: ({ hours }) => hours === "time" };
+
+/** The end of a pause. A length counts from the time at which the dialog was opened: a second try is the same request (ACT-1). @param {Values} values */
+function end({ hours, until }) {
+  if (!hours) return undefined;
+  return new Date(hours === "time" ? fromWall(until) : askedAt + Number(hours) * 3_600_000).toISOString();
+}
 
 /** @param {Schedule} schedule @returns {Pause[]} */
 export const holdsOf = ({ status }) => status?.holds ?? [];
@@ -46,8 +52,11 @@ function staying(schedules, lifted) {
   return lines.length > 0 && h("div.note.wait", {}, h("p", {}, lines.length > 1 ? "These pauses stay as they are:" : "This pause stays as it is:"), listed(lines));
 }
 
+/** @param {Values} values */
+const holdOf = (values) => ({ reason: values.reason, actor: values.actor, until: end(values) });
+
 /** @param {Schedule[]} schedules @param {Values} values */
-const foreseePauses = (schedules, { reason, actor, hours }) => foreseeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }));
+const foreseePauses = (schedules, values) => foreseeEach("pause", schedules, () => holdOf(values));
 
 /** @param {"pause" | "resume"} verb @param {Schedule[]} schedules @param {(schedule: Schedule) => object} bodyOf */
 const foreseeEach = (verb, schedules, bodyOf) => foresee(...schedules.map((schedule) => /** @type {[string, object]} */ ([`${schedule.name}:${verb}`, bodyOf(schedule)])));
@@ -57,12 +66,12 @@ export const pause = (schedule) => ask({
   title: `Pause ${short(schedule.name)}`,
   lead: "Instants during a pause are skipped.",
   button: "Pause",
-  fields: [reason("storage is being moved"), HOW_LONG],
+  fields: [reason("storage is being moved"), HOW_LONG, UNTIL],
   about: () => [staying([schedule])],
   look: (values) => foreseePauses([schedule], values),
   again: () => about(schedule.name, pause),
-  async send({ reason, actor, hours }, request_id) {
-    await change("POST", `v1/${schedule.name}:pause`, { reason, actor, until: end(hours), etag: schedule.etag, request_id });
+  async send(values, request_id) {
+    await change("POST", `v1/${schedule.name}:pause`, { ...holdOf(values), etag: schedule.etag, request_id });
     return [`${short(schedule.name)} is paused`];
   },
 });
@@ -80,12 +89,12 @@ const MISSED = {
 export const pauseMany = (schedules) => ask({
   title: `Pause ${count(schedules.length, "schedule")}`,
   button: `Pause ${schedules.length === 1 ? "it" : schedules.length}`,
-  fields: [reason("storage is being moved"), HOW_LONG],
+  fields: [reason("storage is being moved"), HOW_LONG, UNTIL],
   about: () => [listed(schedules.map(({ name }) => short(name))), staying(schedules)],
   look: (values) => foreseePauses(schedules, values),
   again: () => aboutAll(schedules, pauseMany),
-  async send({ reason, actor, hours }, id, progress) {
-    await changeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }), id, progress);
+  async send(values, id, progress) {
+    await changeEach("pause", schedules, () => holdOf(values), id, progress);
     return [`${count(schedules.length, "schedule")} paused`];
   },
 });

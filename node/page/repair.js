@@ -51,7 +51,7 @@ function selecting(name) {
 /** Repairs the schedule of a step. @param {Step} step */
 export function repairOne({ action, subject = "", first_time: first, time = "" }) {
   const range = first ? rangeOf(first, time) : {};
-  open(`Repair ${short(subject)}`, { ...selecting(subject), ...range }, action === "REPAIR_STALE" ? "STALE" : "RUN");
+  open(`Repair ${short(subject)}`, { ...selecting(subject), ...range }, { REPAIR_STALE: "STALE", RECORD_DONE: "DONE" }[String(action)] ?? "RUN");
 }
 
 /**
@@ -170,7 +170,7 @@ function modeField(selection, mode) {
   /** @type {Choice[]} */
   const choices = [["RUN", "Run it"], ["STALE", "Run it, and redo stale work"]];
   if (selection.schedules) choices.push(["DONE", "Record it as done by hand"]);
-  return { name: "mode", label: "Owed work", value: mode, choices };
+  return { name: "mode", label: "Owed work", value: mode, choices, isOpen: true };
 }
 
 /** The forecast believes a verdict, but a person can be wrong. @param {Sight} sight @returns {Sight} */

@@ -26,6 +26,7 @@ import { timingWithZone, when } from "./zone.js";
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, RepairStatus, Run, Schedule, Shell } from "./types" */
 
 const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger);
+const remove = deferred(async () => (await import("./deletion.js")).remove);
 
 const RUNS = 100;
 /** Instants to come that the list has. */
@@ -183,9 +184,11 @@ const head = (schedule) => h("div.head", {},
 const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
 
 /** @param {Schedule} schedule @param {Preview} preview @returns {Fire[]} */
-function firesOf({ state, status }, preview) {
-  if (state === "PAUSED") return [];
+function firesOf({ state, status, max_runs: most }, preview) {
+  if (state !== "ACTIVE") return [];
   const next = (status?.next_times ?? []).map((time) => ({ time }));
+  // The preview knows only the timing.
+  if (most) return next;
   // Only the ledger knows which instants have come and have no row. They are the first of its next ones.
   return [...next.filter((fire) => !isToCome(fire)), ...(preview.fires ?? next).filter(isToCome)];
 }
@@ -237,7 +240,8 @@ const buttons = (schedule) => h("div.row", {},
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
   h("button", { onclick: () => about(schedule.name, backfill) }, "Backfill…"),
   h("button", { onclick: () => pause(schedule) }, "Pause…"),
-  schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));
+  schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"),
+  may("EDIT", schedule.name) && !schedule.name.includes("@") && h("button.quiet", { onclick: () => about(schedule.name, remove) }, "Delete…"));
 
 /** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills @param {RepairStatus[]} repairs */
 function notices(schedule, backfills, repairs) {

@@ -7,7 +7,7 @@ import { segments, stateInList, timeInList, withCode } from "./listing.js";
 import { empty, icon, pageHead, scheduleLink } from "./parts.js";
 import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
-import { away, capital, coming, count, health, link, now, short, timingInWords } from "./words.js";
+import { away, capital, coming, count, health, link, now, pasted, short, timingInWords } from "./words.js";
 import { HOUR, otherZoneOf } from "./zone.js";
 
 /** @import { Child, Page, Schedule, Shell } from "./types" */
@@ -115,12 +115,11 @@ export function schedulesPage({ query, redraw }) {
 
 /** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong @param {string} next */
 function nothing(filter, wrong, next) {
-  const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.@-]+)(?:\/runs\/([\w.-]+))?$/.exec(filter) ?? /^([\w.-]+)\/([\w.@-]+)\/(\d{8}T[\w.-]+)$/.exec(filter) ?? [];
-  const name = `namespaces/${namespace}/schedules/${id}${run ? `/runs/${run}` : ""}`;
-  if (id) return empty("find", short(name), undefined, h("a.button.primary.found", { href: link(name) }, "Open"));
+  const name = pasted(filter);
+  if (name) return empty("find", short(name), undefined, h("a.button.primary.found", { href: link(name) }, "Open"));
   if (next) return empty("find", "No matches so far", "There is more to search.");
   if (!filter) return empty("schedules", "There is no schedule yet", "A schedule says what to run, and when.");
-  const hint = "The filter takes parts of names, labels (`team=billing`) and states (`state:paused`).";
+  const hint = "The filter takes parts of names, a namespace, an item, labels (`team=billing`) and states (`state:paused`).";
   return empty("find", "No schedule matches", withCode(wrong || hint), h("a.button", { href: address({}) }, "Show all"));
 }
 

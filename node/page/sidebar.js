@@ -1,9 +1,9 @@
 // The sidebar: the field that finds, the pages, the count of urgent concerns, the nodes and the clock.
 
-import { readLatest } from "./api.js";
+import { listSchedules, readLatest } from "./api.js";
 import { byId, h, patch } from "./dom.js";
 import { icon } from "./parts.js";
-import { count, now, urgentCount } from "./words.js";
+import { count, link, now, pasted, urgentCount } from "./words.js";
 import { clock, day, zoneName } from "./zone.js";
 
 /** @import { Attention, Cluster } from "./types" */
@@ -61,23 +61,39 @@ export function showClock() {
 
 // ---- the field that finds
 
+/** Most pages of the node that Enter searches. */
+const PAGES = 20;
+
 let typing = 0;
+
+function showFound() {
+  const filter = find.value.trim();
+  const address = filter ? `#/schedules?${new URLSearchParams({ filter })}` : "#/schedules";
+  // The letters of one word are one step back.
+  if (location.hash.startsWith("#/schedules")) location.replace(address);
+  else location.hash = address;
+}
+
+/** Asks the node, because the list on the screen may belong to the letters before. */
+async function openFirst() {
+  const filter = find.value.trim();
+  let [name, token] = [pasted(filter), ""];
+  clearTimeout(typing);
+  for (let pages = 0; !name && pages < PAGES && (token || !pages); pages++) {
+    const page = await listSchedules({ filter, page_size: 1 }, token).catch(() => ({ schedules: [], next: "" }));
+    [name, token] = [page.schedules[0]?.name, page.next];
+  }
+  if (filter !== find.value.trim()) return;
+  if (!name) return showFound();
+  location.hash = link(name);
+  find.blur();
+}
+
 find.addEventListener("input", () => {
   clearTimeout(typing);
-  typing = setTimeout(() => {
-    const filter = find.value.trim();
-    const address = filter ? `#/schedules?${new URLSearchParams({ filter })}` : "#/schedules";
-    // The letters of one word are one step back.
-    if (location.hash.startsWith("#/schedules")) location.replace(address);
-    else location.hash = address;
-  }, 250);
+  typing = setTimeout(showFound, 250);
 });
-find.addEventListener("keydown", (event) => {
-  // The first one found. The address has the filter that the list belongs to.
-  const isFound = new URLSearchParams(location.hash.split("?")[1]).get("filter") === find.value.trim();
-  const first = /** @type {HTMLElement | null} */ (document.querySelector("td.name a, a.found"));
-  if (event.key === "Enter" && isFound) first?.click();
-});
+find.addEventListener("keydown", (event) => event.key === "Enter" && find.value.trim() && openFirst());
 addEventListener("keydown", (event) => {
   const at = /** @type {HTMLElement} */ (event.target);
   if (event.key !== "/" || event.ctrlKey || event.metaKey || at.closest("input, textarea, select, dialog")) return;

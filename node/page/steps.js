@@ -27,6 +27,7 @@ const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger)
 const ACTIONS = {
   REPAIR: (step) => ["Repair…", () => repairOne(step)],
   REPAIR_STALE: (step) => ["Repair stale work…", () => repairOne(step)],
+  RECORD_DONE: (step) => ["Record as done…", () => repairOne(step)],
   REPEAT_RUN: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, repeat)],
   MAKE_UP: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
   DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
@@ -92,6 +93,8 @@ function forCommand({ action, command = "" }) {
   if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${casual(from)}…`, () => about(name, (schedule) => backfill(schedule, from, to, scope))];
   const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;
   if (channel && may("EDIT", channel)) return ["Test the channel…", () => testChannel(channel)];
+  const [, repair] = /^belfry repairs follow ([\w.-]+\/[\w.-]+)$/.exec(command) ?? [];
+  if (repair) return ["See the repair", () => { location.hash = link(`namespaces/${repair.replace("/", "/repairs/")}`); }];
   const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];
   return pool && isAdmin() ? [`Set the slots of ${pool}…`, () => aboutPool(pool, limitPool)] : undefined;
 }

@@ -35,6 +35,8 @@ export interface Page {
   load(): Promise<void>;
   /** Builds the nodes of the page. Pure but for the page's own state. */
   draw(): Child[];
+  /** True while it has changes that are not saved. */
+  hasDraft?(): boolean;
   /** The stream of changes that the page wants now. */
   stream?(): { path: string; revision?: number; receive(message: any): void } | undefined;
 }

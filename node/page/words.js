@@ -126,3 +126,9 @@ export const coming = (at) => away(Math.max(new Date(at).getTime(), now()));
 
 /** @param {string | number} at - In the past. */
 export const lasting = (at) => `for ${span(Math.max(0, Math.floor((now() - new Date(at).getTime()) / 1_000) * 1_000))}`;
+
+/** The resource name of a schedule or a run that was pasted whole, or nothing. @param {string} text */
+export function pasted(text) {
+  const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.@-]+)(?:\/runs\/([\w.-]+))?$/.exec(text) ?? /^([\w.-]+)\/([\w.@-]+)\/(\d{8}T[\w.-]+)$/.exec(text) ?? [];
+  return id && `namespaces/${namespace}/schedules/${id}${run ? `/runs/${run}` : ""}`;
+}

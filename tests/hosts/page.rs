@@ -11,6 +11,7 @@ mod chain;
 mod channels;
 mod edits;
 mod items;
+mod life;
 mod lists;
 mod month_end;
 mod repairs;

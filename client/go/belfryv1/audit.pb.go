@@ -69,7 +69,9 @@ type Change struct {
 	Restored     bool `protobuf:"varint,16,opt,name=restored,proto3" json:"restored,omitempty"`
 	// For a resume, the time at which another scheduler has let go. For the method `NoteSetBack`, the date of the older copy.
 	SinceTime *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=since_time,json=sinceTime,proto3" json:"since_time,omitempty"`
-	// The six fields above in one line. It names the first few schedules.
+	// For a pause, its end.
+	UntilTime *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=until_time,json=untilTime,proto3" json:"until_time,omitempty"`
+	// The seven fields above in one line. It names the first few schedules.
 	Summary       string `protobuf:"bytes,14,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -255,6 +257,13 @@ func (x *Change) GetRestored() bool {
 func (x *Change) GetSinceTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.SinceTime
+	}
+	return nil
+}
+
+func (x *Change) GetUntilTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UntilTime
 	}
 	return nil
 }
@@ -671,7 +680,7 @@ var File_belfry_v1_audit_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\v\n" +
+	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\f\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12C\n" +
 	"\vchange_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x10\x01R\n" +
@@ -699,7 +708,9 @@ const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\rpossibly_done\x18\x0f \x01(\bR\fpossiblyDone\x12\x1a\n" +
 	"\brestored\x18\x10 \x01(\bR\brestored\x129\n" +
 	"\n" +
-	"since_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tsinceTime\x12\x18\n" +
+	"since_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tsinceTime\x12A\n" +
+	"\n" +
+	"until_time\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\vR\tuntilTime\x12\x18\n" +
 	"\asummary\x18\x0e \x01(\tR\asummary\x1a\x8a\x01\n" +
 	"\x06Period\x12A\n" +
 	"\n" +
@@ -773,22 +784,23 @@ var file_belfry_v1_audit_proto_depIdxs = []int32{
 	5,  // 3: belfry.v1.Change.work:type_name -> belfry.v1.Change.Work
 	6,  // 4: belfry.v1.Change.declaration:type_name -> belfry.v1.Change.Declaration
 	8,  // 5: belfry.v1.Change.since_time:type_name -> google.protobuf.Timestamp
-	8,  // 6: belfry.v1.ListChangesRequest.start_time:type_name -> google.protobuf.Timestamp
-	0,  // 7: belfry.v1.ListChangesResponse.changes:type_name -> belfry.v1.Change
-	8,  // 8: belfry.v1.Change.Period.start_time:type_name -> google.protobuf.Timestamp
-	8,  // 9: belfry.v1.Change.Period.end_time:type_name -> google.protobuf.Timestamp
-	8,  // 10: belfry.v1.Change.Run.nominal_time:type_name -> google.protobuf.Timestamp
-	11, // 11: belfry.v1.Change.Run.verdict:type_name -> belfry.v1.ResolveRunRequest.Outcome
-	3,  // 12: belfry.v1.Change.Work.periods:type_name -> belfry.v1.Change.Period
-	4,  // 13: belfry.v1.Change.Work.runs:type_name -> belfry.v1.Change.Run
-	7,  // 14: belfry.v1.Change.Declaration.renamed:type_name -> belfry.v1.Change.Declaration.RenamedEntry
-	1,  // 15: belfry.v1.AuditService.ListChanges:input_type -> belfry.v1.ListChangesRequest
-	2,  // 16: belfry.v1.AuditService.ListChanges:output_type -> belfry.v1.ListChangesResponse
-	16, // [16:17] is the sub-list for method output_type
-	15, // [15:16] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	8,  // 6: belfry.v1.Change.until_time:type_name -> google.protobuf.Timestamp
+	8,  // 7: belfry.v1.ListChangesRequest.start_time:type_name -> google.protobuf.Timestamp
+	0,  // 8: belfry.v1.ListChangesResponse.changes:type_name -> belfry.v1.Change
+	8,  // 9: belfry.v1.Change.Period.start_time:type_name -> google.protobuf.Timestamp
+	8,  // 10: belfry.v1.Change.Period.end_time:type_name -> google.protobuf.Timestamp
+	8,  // 11: belfry.v1.Change.Run.nominal_time:type_name -> google.protobuf.Timestamp
+	11, // 12: belfry.v1.Change.Run.verdict:type_name -> belfry.v1.ResolveRunRequest.Outcome
+	3,  // 13: belfry.v1.Change.Work.periods:type_name -> belfry.v1.Change.Period
+	4,  // 14: belfry.v1.Change.Work.runs:type_name -> belfry.v1.Change.Run
+	7,  // 15: belfry.v1.Change.Declaration.renamed:type_name -> belfry.v1.Change.Declaration.RenamedEntry
+	1,  // 16: belfry.v1.AuditService.ListChanges:input_type -> belfry.v1.ListChangesRequest
+	2,  // 17: belfry.v1.AuditService.ListChanges:output_type -> belfry.v1.ListChangesResponse
+	17, // [17:18] is the sub-list for method output_type
+	16, // [16:17] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_audit_proto_init() }

@@ -191,7 +191,9 @@ type Period struct {
 	// The end of `run`, or its creation if it is not over.
 	RunTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
 	// In ListOwedPeriods: the name of the schedule.
-	Schedule      string `protobuf:"bytes,11,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Schedule string `protobuf:"bytes,11,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// True if `run` did not start, and only records that `actor` has done the work by hand.
+	Recorded      bool `protobuf:"varint,12,opt,name=recorded,proto3" json:"recorded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +303,13 @@ func (x *Period) GetSchedule() string {
 		return x.Schedule
 	}
 	return ""
+}
+
+func (x *Period) GetRecorded() bool {
+	if x != nil {
+		return x.Recorded
+	}
+	return false
 }
 
 type Coverage struct {
@@ -697,7 +706,7 @@ var File_belfry_v1_coverage_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\n" +
-	"\x18belfry/v1/coverage.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8e\x05\n" +
+	"\x18belfry/v1/coverage.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb2\x05\n" +
 	"\x06Period\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
@@ -711,7 +720,8 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\x05actor\x18\t \x01(\tR\x05actor\x125\n" +
 	"\brun_time\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\arunTime\x12\x1a\n" +
-	"\bschedule\x18\v \x01(\tR\bschedule\"e\n" +
+	"\bschedule\x18\v \x01(\tR\bschedule\x12\"\n" +
+	"\brecorded\x18\f \x01(\bB\x06\u0083\x1c\x028\vR\brecorded\"e\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

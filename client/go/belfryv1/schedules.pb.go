@@ -387,7 +387,7 @@ const (
 	// The time since the instant before its own, and before those merged into it. A trigger stands for no time.
 	WindowPolicy_WINDOW_POLICY_SINCE_INSTANT WindowPolicy = 1
 	// The time since the last run that succeeded. So the run after an unsuccessful one covers both. A trigger
-	// covers the time that is left, too. Not with OVERLAP_POLICY_ALLOW.
+	// covers the time that is left, too. It stops at a possibly done period, except with OWES_LATEST. Not with OVERLAP_POLICY_ALLOW.
 	WindowPolicy_WINDOW_POLICY_SINCE_SUCCESS WindowPolicy = 2
 )
 
@@ -3798,7 +3798,7 @@ type ListSchedulesRequest struct {
 	PageSize  int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Words that must all fit, separated by spaces:
-	// - a part of the name: `backup`, or `billing/` for the end of its namespace
+	// - a part of the name, or a whole namespace or item: `backup`. `billing/` is the end of the namespace alone
 	// - conditions on labels as in ReportRuns: `team=billing`, `!legacy`, and `owned,` with a comma that tells it from
 	//   a name
 	// - `state:active`, `state:paused`, `state:completed` or `state:failing`, which is a schedule whose last run was

@@ -29,6 +29,11 @@ pub fn add_details(change: &Change, work_max: usize, message: &mut pb::Change) {
     let Some(details) = &change.details else { return };
     let Choices { takes_doubtful, takes_restored, since } = details.choices;
     (message.possibly_done, message.restored) = (takes_doubtful, takes_restored);
+    if let Some(until) = since.filter(|_| change.note.method == "PauseSchedule") {
+        (message.until_time, message.summary) =
+            (Some(crate::wire::timestamp(until)), format!("until {}", time(until)));
+        return;
+    }
     message.since_time = since.map(crate::wire::timestamp);
     let Some(namespace) = change.namespace() else {
         message.summary = since.map(|at| format!("went back to a copy of {}", time(at))).unwrap_or_default();

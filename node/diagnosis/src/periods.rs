@@ -92,6 +92,7 @@ pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Per
     pb::Period {
         run: names::run_name(&schedule.key, run),
         actor: run.rare.actor.to_string(),
+        recorded: run.attempt.0 == 0 && run.state.ending() == Some(belfry_core::run::Ending::Succeeded),
         run_time: Some(timestamp(run.state.ended_at().unwrap_or(run.created_at))),
         ..period
     }

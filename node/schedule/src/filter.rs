@@ -21,7 +21,7 @@ pub struct Filter {
     states: Vec<Wanted>,
 }
 
-/// A part of a name. It has the end of the namespace if it has a `/`.
+/// A part of a name, or a whole namespace. It has the end of the namespace if it has a `/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NamePart {
     namespace_end: Option<String>,
@@ -80,9 +80,11 @@ impl Filter {
         self.parts.is_empty() && self.selector.is_empty() && self.states.is_empty()
     }
 
-    /// True if the filter asks for the items of schedules.
-    pub fn wants_items(&self) -> bool {
-        self.parts.iter().any(|part| part.name.contains(crate::each::SEPARATOR))
+    /// True if the filter asks for the items of schedules, or has the whole name of this item.
+    pub fn wants_item(&self, item: &str) -> bool {
+        self.parts
+            .iter()
+            .any(|part| part.name.contains(crate::each::SEPARATOR) || part.name.eq_ignore_ascii_case(item))
     }
 
     /// True if the filter looks at [`Subject::is_failing`].
@@ -123,7 +125,10 @@ impl NamePart {
                 tail.is_some_and(|tail| tail.eq_ignore_ascii_case(end.as_bytes()))
                     && name.get(..part.len()).is_some_and(|head| head.eq_ignore_ascii_case(part))
             }
-            None => name.windows(part.len()).any(|window| window.eq_ignore_ascii_case(part)),
+            None => {
+                namespace.eq_ignore_ascii_case(&self.name)
+                    || name.windows(part.len()).any(|window| window.eq_ignore_ascii_case(part))
+            }
         }
     }
 }
@@ -172,7 +177,8 @@ mod tests {
             ("", true),
             ("backup", true),
             ("  PG  up ", true),
-            ("shop", false),
+            ("shop", true),
+            ("sho", false),
             ("shop/", true),
             ("op/pg-b", true),
             ("op/backup", false),

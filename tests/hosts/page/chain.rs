@@ -56,7 +56,7 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
 
     site.press_on_card("extract", "Repair").await;
     site.see_in("dialog .plan", "default/extract").await;
-    site.fill("mode", "DONE").await;
+    site.run("document.querySelector('dialog [name=mode][value=DONE]').click()").await;
     site.see_in("dialog button.solid.danger", "Record as done").await;
     site.confirm("the file was loaded by hand").await;
     site.run_in("load", "succeeded").await;

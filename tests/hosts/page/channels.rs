@@ -15,6 +15,7 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     site.open(1, "#/channels").await;
     site.press("New channel").await;
     site.write("name", "billing/team").await;
+    site.see("All problems in the namespace billing.\n\nThere is no schedule there").await;
     site.write("slack.url", "nonsense").await;
     site.browser.wait("document.querySelector('[aria-invalid]')?.name === 'slack.url'").await.unwrap();
     site.write("slack.url", &slack.url).await;
@@ -46,13 +47,18 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     )
     .await;
     site.see("Delivered").await;
+    site.see("Your test\ndelivered").await;
     assert_eq!(slack.book().taken.len(), 1);
     slack.book().is_away = true;
     site.press("Test…").await;
     site.submit().await;
     site.see_in("dialog[open] [role=alert]", "503").await;
     site.press("Cancel").await;
+    site.see_in(".channel .badge", "Failing").await;
     assert_eq!(site.breaches().await, [""; 0], "PAGE-6");
+    site.press("Belfry").await;
+    site.see("Channel billing/team watches only the namespace billing").await;
+    site.press("Channels").await;
 
     site.press("Delete…").await;
     site.submit().await;

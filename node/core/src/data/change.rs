@@ -80,7 +80,7 @@ pub struct Choices {
     pub takes_doubtful: bool,
     /// A repair has also taken restored periods.
     pub takes_restored: bool,
-    /// For a resume, the time at which another scheduler has let go. For a set-back, the date of the older copy.
+    /// For a resume, the time at which another scheduler has let go. For a set-back, the date of the older copy. For a pause, its end.
     pub since: Option<UnixMillis>,
 }
 

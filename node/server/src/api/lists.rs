@@ -137,12 +137,14 @@ fn read_slice(state: &State, question: &ScheduleQuery<'_>, from: &ScheduleKey, r
     let inside = |schedule: &&Schedule| {
         question.namespace.is_none_or(|namespace| *schedule.key.namespace == *namespace)
     };
-    let (mut views, wants_items) = (Vec::new(), question.filter.wants_items());
+    let mut views = Vec::new();
     for (looked_at, schedule) in state.schedules_from(from).take_while(inside).enumerate() {
         if views.len() == room || looked_at == LOOKED_AT_PER_SLICE {
             return Slice { views, next: Some(schedule.key.clone()) };
         }
-        if (wants_items || schedule.item().is_none()) && fits(&question.filter, state, schedule) {
+        if schedule.item().is_none_or(|item| question.filter.wants_item(item))
+            && fits(&question.filter, state, schedule)
+        {
             let view = ScheduleView::of(state, question.timings, schedule.clone());
             let recent = encode::recent(state, schedule.id, question.recent);
             let failing = question.recent > 0 && is_failing(state, schedule);

@@ -50,6 +50,7 @@ impl State {
                 AuditSubject { mode: Some(mode), choices, is_judgement: true, ..AuditSubject::default() }
             }
             Action::ResumeSchedule { since, .. } => AuditSubject::since(*since),
+            Action::PauseSchedule { until, .. } if !self.is_before_11() => AuditSubject::since(*until),
             Action::NoteSetBack(lost) => AuditSubject::since(Some(lost.from)),
             Action::Declare(declare) => {
                 AuditSubject { release: Some(self.release_of(declare)), ..AuditSubject::default() }
