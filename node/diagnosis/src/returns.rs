@@ -2,7 +2,7 @@
 //!
 //! - RETURN-1: within a week of the deletion, the new schedule goes on from the deleted one, as after [an edit](crate::edits). The windows join,
 //!   and the instants in between are owed unless one of the two has `Owes::Latest`. A schedule that was paused or over, or whose service
-//!   has gone back to another timer, has no successor. Neither has one that is forgotten, because no row names it.
+//!   has gone back to another timer, has no successor. Neither has one that is forgotten, because no row names it. A take-over goes on from the other scheduler.
 
 use belfry_core::command::Slip;
 use belfry_core::coverage::PeriodKind;

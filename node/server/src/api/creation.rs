@@ -42,6 +42,14 @@ pub(super) struct Creation {
     pub(super) past: Past,
 }
 
+impl Creation {
+    /// Reports whether another scheduler has had the work until now. No deleted schedule of this name counts then.
+    fn takes_over(&self) -> bool {
+        matches!(self.past, Past::MissedAfter(_))
+            || self.pause.as_ref().is_some_and(|pause| !pause.is_plain())
+    }
+}
+
 /// The first period of a new schedule.
 pub(super) struct Start {
     /// The beginning of its window.
@@ -136,10 +144,10 @@ impl Api {
 
     /// The notes on a new schedule. Only one with links or with a deleted namesake needs its first instant for them.
     pub(super) fn creation_notes(&self, creation: &Creation) -> Vec<String> {
-        let Creation { key, definition, assumed, past, .. } = creation;
+        let Creation { key, definition, assumed, .. } = creation;
         let has_namesake = self.0.replica.read(|state| state.deleted_named(key).next().is_some());
         if (has_namesake || definition.chain.is_some())
-            && !matches!(past, Past::MissedAfter(_))
+            && !creation.takes_over()
             && let Ok((now, next, _)) = self.first_of(creation)
         {
             return self.edit_notes(key, definition, Retime::From(next), assumed, now);
@@ -295,19 +303,16 @@ impl Api {
         Ok((now, next_fire_at, calendars))
     }
 
-    /// A schedule that takes over from another scheduler has been told its last instant, so no deleted one counts.
     fn start_after_namesake(
         &self,
         creation: &Creation,
         first: Option<UnixMillis>,
         now: UnixMillis,
     ) -> Result<Option<Start>, ApiError> {
-        match creation.past {
-            Past::MissedAfter(_) => Ok(None),
-            Past::Refused | Past::RunsAtOnce => {
-                self.start_of_return(&creation.key, &creation.definition, first, &creation.assumed, now)
-            }
+        if creation.takes_over() {
+            return Ok(None);
         }
+        self.start_of_return(&creation.key, &creation.definition, first, &creation.assumed, now)
     }
 
     /// The start of a new schedule that goes on from a deleted one of its name (RETURN-1). Its timing has `first` next.

@@ -47,6 +47,22 @@ async fn slip_1_a_schedule_that_is_created_again_owes_the_instants_in_between() 
 }
 
 #[belfry_limit::test(paused)]
+async fn return_1_a_take_over_covers_none_of_the_time_since_its_give_back() {
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Latest.into(), ..Default::default() });
+    let mut desk = Desk::start(HOUR, |it| it.liveness = liveness).await;
+    pass(&desk.alone, HOUR).await;
+    let last = desk.succeed().await;
+    let (reason, kind) = ("imported from a crontab".to_owned(), pb::pause::Kind::TakeOver.into());
+    desk.recreate(2 * HOUR, |it| it.pause = Some(pb::Pause { reason, kind, ..Default::default() })).await;
+    let resume = pb::ResumeScheduleRequest { name: NAME.into(), ..Default::default() };
+    desk.alone.schedules().resume_schedule(resume).await.unwrap();
+    pass(&desk.alone, HOUR).await;
+    let next = desk.succeed().await;
+    assert_eq!(next.window_start_unix_ms, last.nominal_unix_ms + 2 * 3_600_000);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn slip_1_a_downstream_schedule_that_is_created_again_owes_the_instants_in_between() {
     let mut desk = Desk::start(HOUR, |_| {}).await;
     let after = vec![pb::After { schedule: "pay".into(), ..Default::default() }];
