@@ -17,9 +17,15 @@ const PAST_DAYS_KEPT: i32 = 31;
 /// Days that a file may lack without any doubt, because people add a few by hand.
 const OWN_DAYS_MAX: usize = 2;
 
+/// Days around a file's first and last date in which a holiday may have been moved or cancelled.
+const MOVED_DAYS_MAX: i32 = 31;
+
+/// Days that one warning names.
+const LACKING_SHOWN: usize = 20;
+
 /// The content of an import.
 pub struct Entries<'a> {
-    /// The [name](source) of its feed.
+    /// The [name](source) of its feed. One without a name only adds.
     pub source: String,
     /// The days that the file knows about.
     pub range: RangeInclusive<Date>,
@@ -47,12 +53,19 @@ impl Entries<'_> {
         let former = calendar.sources.iter().filter(|(name, feed)| **feed == self.source && is_in_file(name));
         let former = former.map(|(name, _)| name.clone()).collect();
         calendar_entries::remove(calendar, &former);
-        let mut by_hand = calendar_entries::names(calendar);
-        by_hand.retain(|name| !calendar.sources.contains_key(name));
+        warnings.extend(self.lacking_days(calendar));
+        let mut foreign = calendar_entries::names(calendar);
+        foreign.retain(|name| calendar.sources.get(name) != Some(&self.source));
         self.add_days(calendar, &mut warnings);
         let full_after = self.add_periods(calendar, &mut warnings)?;
-        let own = self.names().filter(|name| !by_hand.contains(name));
-        calendar.sources.extend(own.map(|name| (name, self.source.clone())));
+        for name in self.names() {
+            // No import may remove an entry that a person or another feed has brought, too.
+            if foreign.contains(&name) || self.source.is_empty() {
+                calendar.sources.remove(&name);
+            } else {
+                calendar.sources.insert(name, self.source.clone());
+            }
+        }
         calendar_entries::forget_removed(calendar);
         let end = self.until.unwrap_or_else(|| self.end_after(calendar, &mut warnings));
         let end = full_after.map_or(end, |day| day.min(end));
@@ -65,6 +78,37 @@ impl Entries<'_> {
 
     fn days(&self) -> BTreeSet<Date> {
         self.covered.iter().flat_map(|event| &event.days).copied().collect()
+    }
+
+    /// A warning of the coming days off that the file lacks within its range. The publisher may have withdrawn them.
+    fn lacking_days(&self, calendar: &pb::Calendar) -> Option<String> {
+        let known: BTreeSet<Date> =
+            self.covered.iter().chain(&self.working).flat_map(|event| &event.dates).copied().collect();
+        let (first, last) = (*known.first()?, *known.last()?);
+        let first = first.saturating_sub(MOVED_DAYS_MAX.days()).max(first.first_of_year());
+        let last = last.saturating_add(MOVED_DAYS_MAX.days()).min(last.last_of_year());
+        let (first, last) = (first.max(self.from.unwrap_or(first)), last.min(self.until.unwrap_or(last)));
+        if self.lacks_most_days(calendar, first, last) {
+            return None;
+        }
+        let stored = calendar.days.iter().map(String::as_str).filter_map(date_of);
+        let lacking: BTreeSet<Date> = stored
+            .filter(|day| (first.max(self.today)..=last).contains(day) && !known.contains(day))
+            .collect();
+        if lacking.is_empty() {
+            return None;
+        }
+        let shown = lacking.iter().take(LACKING_SHOWN).map(Date::to_string).collect::<Vec<_>>();
+        let more = match lacking.len() - shown.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        let name = calendar.name.trim_start_matches("namespaces/").replacen("/calendars/", "/", 1);
+        Some(format!(
+            "the calendar keeps days off that the file lacks ({}{more}): remove each one that was moved or cancelled, as in `belfry calendar set {name} --day {}-`",
+            shown.join(", "),
+            shown[0]
+        ))
     }
 
     /// The names of its entries.
@@ -223,7 +267,7 @@ mod tests {
         for (event, until, warning) in [
             ("DTSTART:20261231", "2026-12-31", ""),
             ("DTSTART:20271231", "2027-12-31", ""),
-            ("DTSTART:20261224", "2027-12-31", ""),
+            ("DTSTART:20261224", "2027-12-31", "lacks (2026-12-31)"),
             ("DTSTART:20290101", "2027-12-31", "leaves out 2028"),
             ("SUMMARY:Work DTSTART:20271009 DTEND:20271011", "2027-12-31", "stays a day off"),
         ] {
@@ -240,7 +284,7 @@ mod tests {
         let mut calendar = pb::Calendar::default();
         let christmas = "DTSTART:20261223 DTEND:20261228";
         merge(&mut calendar, christmas, TODAY).unwrap();
-        let said = merge(&mut calendar, "SUMMARY:Other DTSTART:20200601 RRULE:FREQ=YEARLY", TODAY).unwrap();
+        let said = merge(&mut calendar, "DTSTART:20200601 RRULE:FREQ=YEARLY", TODAY).unwrap();
         assert!(said.contains("lacks most days"), "{said}");
         assert_eq!(calendar.complete_until, "2026-12-27");
         let said = merge(&mut calendar, &format!("{christmas} RDATE:20271223"), TODAY).unwrap();
@@ -255,7 +299,8 @@ mod tests {
         for (feed, dates) in [
             ("Bank", "20261225"),
             ("Bank", "20270101,20270503,20270531,20271227"),
-            ("Town", "20270714"),
+            ("Town", "20270101,20270714,20271227,20271231"),
+            ("Town", "20270101,20270714,20271231"),
             ("Bank", "20270101,20270604,20271227"),
         ] {
             let event = format!("SUMMARY:{feed} DTSTART;VALUE=DATE:{dates:.8} RDATE;VALUE=DATE:{dates}");
@@ -269,9 +314,10 @@ mod tests {
             "2027-07-14",
             "2027-08-02",
             "2027-12-27",
+            "2027-12-31",
         ];
         assert_eq!(calendar.days, kept);
-        assert_eq!(Vec::from_iter(calendar.sources.values()), ["Bank", "Bank", "Bank", "Town", "Bank"]);
+        assert_eq!(Vec::from_iter(calendar.sources.values()), ["Bank", "Bank", "Town", "Town"]);
     }
 
     #[test]

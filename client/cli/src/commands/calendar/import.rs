@@ -100,7 +100,7 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
         warning(&args.lapses_in_words(&ending));
     }
     prose("");
-    let file_name = args.file.file_name().unwrap_or_default().to_string_lossy();
+    let file_name = args.file.file_name().filter(|name| *name != "-").unwrap_or_default().to_string_lossy();
     let source = ics::source(if events[0].feed.is_empty() { &file_name } else { &events[0].feed });
     let dates = || events.iter().flat_map(|event| &event.dates).copied();
     let range = dates().min().unwrap_or(first)..=args.until.or_else(|| dates().max()).unwrap_or(last);

@@ -26,7 +26,7 @@ pub(crate) enum CalendarCommand {
     Get(GetArgs),
     /// Create a calendar, or change only the given fields.
     Set(set::SetArgs),
-    /// Fill a calendar from an .ics file, or add a file with --merge.
+    /// Add the events of an .ics file to a calendar, in place of those that its feed had.
     Import(import::ImportArgs),
     /// Apply documents in files: `belfry apply` for calendars only.
     Apply(file::ApplyArgs),

@@ -50,6 +50,13 @@ fn period(typed: &str) -> Result<Change<pb::calendar::Period>, String> {
     })
 }
 
+/// The entries that some changes add.
+fn put<T: Clone>(changes: &[Change<T>]) -> impl Iterator<Item = T> {
+    changes
+        .iter()
+        .filter_map(|change| if let Change::Put(entry) = change { Some(entry.clone()) } else { None })
+}
+
 impl SetArgs {
     fn is_empty(&self) -> bool {
         self.day.len() + self.working_day.len() + self.period.len() == 0
@@ -71,8 +78,13 @@ impl SetArgs {
             &List::joined(&self.working_day),
             String::clone,
         )?;
-        // A day that is set by hand outlasts the next import.
-        calendar.sources.retain(|day, _| !days.contains(&Change::Put(day.clone())));
+        // An entry that is set by hand outlasts the next import.
+        let mut by_hand = pb::Calendar::default();
+        by_hand.days.extend(put(&days));
+        by_hand.working_days.extend(put(&List::joined(&self.working_day)));
+        by_hand.periods.extend(put(&self.period));
+        let by_hand = belfry_schedule::calendar_entries::names(&by_hand);
+        calendar.sources.retain(|entry, _| !by_hand.contains(entry));
         if let Some(zone) = &self.tz {
             calendar.time_zone = if zone == "none" { String::new() } else { zone.clone() };
         }
@@ -164,6 +176,16 @@ mod tests {
             Line::parse_from(["x", "holidays", flag]).args.apply(&mut calendar).unwrap();
             assert_eq!(calendar.working_days, ["2027-02-27"], "{flag}");
         }
+    }
+
+    #[test]
+    fn an_entry_that_is_set_by_hand_leaves_its_feed() {
+        let sources =
+            ["2026-12-25", "a/b", "working 2027-02-20", "2027-01-01"].map(|it| (it.into(), "Bank".into()));
+        let mut calendar = pb::Calendar { sources: sources.into(), ..Default::default() };
+        let line = ["x", "holidays", "--day=2026-12-25", "--period=a/b", "--working-day=2027-02-20"];
+        Line::parse_from(line).args.apply(&mut calendar).unwrap();
+        assert_eq!(Vec::from_iter(calendar.sources.keys()), ["2027-01-01"]);
     }
 
     #[test]
