@@ -20,13 +20,14 @@ def test_a_name_that_matches_nothing_keeps_the_report_from_being_clean(clusters:
 
     for typo, text, fix in [
         ("schedule set pay --executor-label gpu=yes", "the labels gpu=yes", "schedule set pay --executor-label gpu-"),
-        (f"channel set shpo/team {HOOK}", "watches only the namespace shpo", "channel delete shpo/team --yes"),
+        ("schedule create post --after pay --pool typo --command true", "Pool typo", "schedule delete post --yes"),
+        (f"channel set shpo/team {HOOK}", "watches only the namespace shpo", "channel delete shpo/team"),
         (f"channel set team {HOOK} --selector team=shpo", "labels team=shpo", "channel set team --selector team=shop"),
         ("account set ann --view shpo", "a right in the namespace shpo", "account set ann --no-access shpo"),
     ]:
         cluster.run(typo)
-        report = cluster.call("report")
+        report = cluster.call("report -N -")
         assert report.returncode == 1 and text in " ".join(report.stdout.split()), report
         cluster.run(fix)
-        cluster.run("report")
+        cluster.run("report -N -")
     assert "No channel watches" not in cluster.run("report")

@@ -311,7 +311,8 @@ impl Inquiry {
                 watchers.push(watcher);
             }
             unmatched.extend(facts.executors.iter().flat_map(|it| Unmatched::executors(&with_runs, it)));
-            if with_rights {
+            // A team's report must not depend on the accounts of others.
+            if with_rights && question.namespaces.as_ref().is_none_or(|own| own.contains("default")) {
                 unmatched.extend(state.accounts().flat_map(|account| Unmatched::rights(state, account)));
             }
             (unmatched, now::unwatched(&declared, &watchers, is_whole))

@@ -100,7 +100,8 @@ impl Unmatched {
     /// its executors may be away.
     pub fn executors(schedules: &[&Schedule], executors: &[pb::ExecutorStatus]) -> Vec<Self> {
         let mut needs = BTreeMap::<_, BTreeSet<_>>::new();
-        for schedule in schedules.iter().filter(|it| it.next_fire_at.is_some() && it.pause.is_none()) {
+        let fires = |it: &Schedule| it.next_fire_at.is_some() || it.definition.timing_upstream().is_some();
+        for schedule in schedules.iter().filter(|it| fires(it) && it.pause.is_none()) {
             let ends = [schedule.counters.last_success.get(), schedule.counters.last_failure.get()];
             if ends.into_iter().flatten().all(|(_, at)| at < schedule.updated_at) {
                 let need = (&schedule.definition.pool, &schedule.definition.executor_labels);
@@ -171,13 +172,19 @@ impl Unmatched {
         match self {
             Self::Executors { pool, labels, schedules } => {
                 let schedule = schedules.first().map_or("NAME", String::as_str);
-                let flag = if labels.is_empty() { "--pool" } else { "--executor-label" };
+                let (flag, how) = match labels.is_empty() {
+                    true => ("--pool", ""),
+                    false => ("--executor-label", ". KEY- removes a label"),
+                };
                 vec![
                     advice(
                         format!("Start a fitting executor in pool {pool}. These are connected"),
                         "belfry executor list -o wide",
                     ),
-                    advice("Or correct the schedule", format!("belfry schedule set {schedule} {flag} …")),
+                    advice(
+                        format!("Or correct the schedule{how}"),
+                        format!("belfry schedule set {schedule} {flag} …"),
+                    ),
                 ]
             }
             Self::Channel { key, selector } if selector.is_empty() => vec![advice(
