@@ -86,10 +86,11 @@ async function open() {
   if (location.hash === wanted) await enter(view);
 }
 
-/** Follows a change of the address, but asks before a draft is lost. @param {HashChangeEvent} event */
-function navigate({ oldURL, newURL }) {
-  if (!hasDraft()) return open();
-  history.pushState(requestId(), "", oldURL);
+/** Asks before a change of the address loses a draft. @param {any} event - Of the Navigation API. */
+function guardDraft(event) {
+  const { url, key, sameDocument } = event.destination;
+  if (!hasDraft() || !sameDocument || !event.cancelable || url === location.href) return;
+  event.preventDefault();
   ask({
     title: "Discard your changes?",
     lead: "They are not saved.",
@@ -98,7 +99,8 @@ function navigate({ oldURL, newURL }) {
     isUnsigned: true,
     async send() {
       hasDraft = () => false;
-      location.replace(newURL);
+      if (event.navigationType === "traverse") event.target.traverseTo(key);
+      else location.assign(url);
       return [];
     },
   });
@@ -276,8 +278,9 @@ offerZones(byId("clock"), show, () => dispatchEvent(new Event(CHANGED)));
 byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
 addEventListener(CHANGED, outdateCount);
-addEventListener("hashchange", navigate);
-addEventListener("beforeunload", (event) => hasDraft() && event.preventDefault());
+addEventListener("hashchange", open);
+/** @type {any} */ (window).navigation?.addEventListener("navigate", guardDraft);
+addEventListener("beforeunload", (event) => hasDraft() && navigator.userActivation.hasBeenActive && event.preventDefault());
 setInterval(pulse, PULSE);
 setInterval(recount, PULSE);
 setInterval(() => {

@@ -17,7 +17,7 @@ export function remove({ name, etag, status }) {
     button: "Delete it",
     isGrave: true,
     isUnsigned: true,
-    about: () => [owner && !retired && h("p.note.wait", {}, `${owner} declares it. Remove it from that code, or it comes back.`)],
+    about: () => [status?.items && h("p", {}, `Its items go with it: ${status.items.summary}.`), owner && !retired && h("p.note.wait", {}, `${owner} declares it. Remove it from that code, or it comes back.`)],
     async look() {
       // Only the call for several schedules has an answer with consequences.
       const { results: [{ error, consequences }] } = await change("POST", "v1/schedules:batchDelete", { requests: [{ name, dismiss: true, ...DRY_RUN }] });

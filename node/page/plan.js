@@ -84,6 +84,7 @@ function summary(told) {
   if (told.some((one) => one.incomplete)) return "The forecast is incomplete.";
   const released = total(told, "RELEASES");
   const redone = total(told, "REDOES");
+  if (!released && !redone && !total(told, "STARTS")) return "Starts no further run.";
   const starts = `Starts ${count(total(told, "STARTS") + redone, "run")}${released ? ` and releases ${released}` : ""}.`;
   return redone ? `${starts} ${count(redone, "redoes", "redo")} work.` : starts;
 }

@@ -535,6 +535,8 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
 
     site.press_on_card("report", "Dismiss").await;
     site.confirm("the next one covers it").await;
+    site.see("Pool empty has no executor").await;
+    site.cli(&["schedule", "set", "report", "--pool", "default"]).await.ok().unwrap();
     site.see("1 problem needs").await;
 
     // The card offers a repair, and no second button for the same work.

@@ -64,8 +64,9 @@ impl Reader<'_> {
         }
         let stored =
             self.stored.target.as_ref().and_then(|it| it.target.as_ref()).map(void_names).unwrap_or_default();
-        for why in void_names(kind).difference(&stored) {
-            found.add(format_args!("{FIELD}.{field}"), why);
+        for (part, why) in void_names(kind).difference(&stored) {
+            let within = if matches!(kind, TargetKind::Container(_)) { ".command" } else { "" };
+            found.add(format_args!("{FIELD}.{field}{within}{part}"), why);
         }
         given
     }
@@ -87,13 +88,16 @@ impl Reader<'_> {
     }
 }
 
-/// The reasons why variables or headers of a target would have no effect. Those that are stored already may stay.
-fn void_names(target: &TargetKind) -> BTreeSet<String> {
+/// The reasons why variables or headers of a target would have no effect, each with the end of its path. Those that are stored already may stay.
+fn void_names(target: &TargetKind) -> BTreeSet<(&'static str, String)> {
     let of_command = |command: &pb::CommandTarget| {
-        let names = command.environment.keys().chain(command.secrets.keys());
-        let spaced = names.filter(|name| name.contains(char::is_whitespace));
-        spaced
-            .map(|name| format!("the name of the variable `{name:.80}` has white space: remove it"))
+        let names = command.environment.keys().map(|name| (".environment", name));
+        let names = names.chain(command.secrets.keys().map(|name| (".secrets", name)));
+        let why =
+            |name| format!("the name `{name:.80}` has white space: write only NAME=value, without `export`");
+        names
+            .filter(|(_, name)| name.contains(char::is_whitespace))
+            .map(|(part, name)| (part, why(name)))
             .collect()
     };
     let of_request = |request: &pb::HttpTarget| {
@@ -101,7 +105,9 @@ fn void_names(target: &TargetKind) -> BTreeSet<String> {
         let names = [&request.headers, &request.secret_headers].into_iter().flat_map(BTreeMap::keys);
         let twice = names.map(|name| name.to_ascii_lowercase()).filter(|name| !seen.insert(name.clone()));
         twice
-            .map(|name| format!("has the header `{name:.80}` twice, because case does not count: keep one"))
+            .map(|name| {
+                ("", format!("has the header `{name:.80}` twice, because case does not count: keep one"))
+            })
             .collect()
     };
     match target {

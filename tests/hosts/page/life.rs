@@ -72,10 +72,17 @@ async fn a_form_refuses_doubtful_variables_and_asks_before_it_loses_a_draft() {
 
     site.press("Change").await;
     site.write("description", "a draft").await;
+    site.press("Cluster").await;
+    site.see("Discard your changes?").await;
+    site.run("document.querySelector('dialog').close(); history.back()").await;
+    site.press("Discard them").await;
+    site.is_at("schedules/mail").await;
+    site.press("Change").await;
+    site.write("description", "a draft").await;
     site.press("Channels").await;
     site.press("Discard them").await;
     site.see("There is no channel yet").await;
-    assert_eq!(site.get("mail").await, saved);
+    assert_eq!(site.get("mail").await["etag"], saved["etag"]);
     site.has_no_complaints().await;
 }
 
@@ -85,12 +92,13 @@ async fn an_editor_pauses_until_a_time_and_deletes_despite_a_colleague_and_a_los
     site.schedule("pay", &["--cron", "@yearly", "--command", "true"]).await;
     let (viewer, editor) =
         (site.account("vera", &["--view=default"]).await, site.account("ed", &["--edit=default"]).await);
-    site.cli(&["cluster", "transfer-leader", "3"]).await.ok().unwrap();
+    site.cli(&["cluster", "transfer-leader", "--to=3"]).await.ok().unwrap();
     let page = format!("http://{}/#/namespaces/default/schedules/pay", site.cluster.web(1).await.unwrap());
     site.browser.open(&page).await.unwrap();
     site.log_in(&viewer).await;
     site.see("Fires next").await;
     assert!(!site.shows("Delete…").await && !site.shows("Pause…").await, "PAGE-5");
+    site.run("document.querySelector('#who').click()").await;
     site.press("Log out").await;
     site.log_in(&editor).await;
 
