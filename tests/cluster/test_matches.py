@@ -27,7 +27,8 @@ def test_a_name_that_matches_nothing_keeps_the_report_from_being_clean(clusters:
     ]:
         cluster.run(typo)
         report = cluster.call("report -N -")
-        assert report.returncode == 1 and text in " ".join(report.stdout.split()), report
+        assert report.returncode == 1, report
+        assert text in " ".join(report.stdout.split())
         cluster.run(fix)
         cluster.run("report -N -")
     assert "No channel watches" not in cluster.run("report")

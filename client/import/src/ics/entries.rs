@@ -321,6 +321,31 @@ mod tests {
     }
 
     #[test]
+    fn a_merge_names_the_coming_days_that_the_file_has_moved_or_cancelled() {
+        let stored = ["2026-11-26", "2026-12-25", "2027-05-03", "2027-12-25", "2027-12-26", "*-10-03"];
+        for (dates, lacking) in [
+            ("20261101,20261225,20270503,20271225,20271226", None),
+            ("20261225,20270507,20271225,20271226", Some("2027-05-03")),
+            ("20270101,20270503,20271225", Some("2027-12-26")),
+            ("20280101,20281225", None),
+        ] {
+            let name = "namespaces/shop/calendars/holidays".to_owned();
+            let mut calendar =
+                pb::Calendar { name, days: stored.map(String::from).into(), ..Default::default() };
+            let event = format!("DTSTART;VALUE=DATE:{dates:.8} RDATE;VALUE=DATE:{dates}");
+            let said = merge(&mut calendar, &event, TODAY).unwrap();
+            assert_eq!(said.contains("keeps days off"), lacking.is_some(), "{dates}: {said}");
+            if let Some(day) = lacking {
+                assert!(said.contains(&format!("({day})")), "{said}");
+                assert!(
+                    said.contains(&format!("`belfry calendar set shop/holidays --day {day}-`")),
+                    "{said}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn a_merge_names_a_day_off_that_a_working_day_overrides() {
         let mut calendar = pb::Calendar { working_days: vec!["2027-02-20".into()], ..Default::default() };
         let said = merge(&mut calendar, "DTSTART:20270220", TODAY).unwrap();
