@@ -248,7 +248,7 @@ fn a_pause_for_maintenance_delays_all_work_and_leaves_an_earlier_pause() {
     dev.check_refused(
         3,
         "error: no schedule in",
-        &["run", "repeat", "-l", "team=typo", "--state=failed", "--reason=x"],
+        &["run", "repeat", "-l", "team=typo", "--state=failed", "--since=1h", "--reason=x"],
     );
     succeed(&dev, "pool set later --slots 1");
     succeed(&dev, "pool pause later --reason disk");

@@ -77,14 +77,14 @@ impl SelectionArgs {
             ..Default::default()
         };
         let selected = Selected::read(client, request, self.limit).await?;
+        let (namespace, labels) = (&context.global.namespace, selector.to_string());
+        if selected.chosen.is_empty()
+            && !scope::has_schedule(client, namespace, &labels).await.unwrap_or(true)
+        {
+            return Err(scope::no_match(context, selector));
+        }
         selected.show();
         if selected.chosen.is_empty() {
-            if !scope::has_schedule(client, &context.global.namespace, &selector.to_string())
-                .await
-                .unwrap_or(true)
-            {
-                return Err(scope::no_match(context, selector));
-            }
             return Ok(Vec::new());
         }
         if !self.yes && !dry_run {
