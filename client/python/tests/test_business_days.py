@@ -112,7 +112,8 @@ def test_an_import_expands_rules_as_dateutil_does(node: Node, tmp_path: Path, se
         events.append(f"BEGIN:VEVENT\nUID:{number}\nDTSTART;VALUE=DATE:{start:%Y%m%d}\nRRULE:{text}\nEND:VEVENT\n")
     file = tmp_path / "rules.ics"
     file.write_text(f"BEGIN:VCALENDAR\n{''.join(events)}END:VCALENDAR\n")
-    stored = node.json("calendar", "import", "days/rules", str(file), "--from", "2027-01-01", "--until", "2031-12-31")
+    name = f"days/rules-{seed}"
+    stored = node.json("calendar", "import", name, str(file), "--from", "2027-01-01", "--until", "2031-12-31")
     assert stored["days"] == sorted(map(str, expected)), events
     assert stored["complete_until"] == "2031-12-31"
 
